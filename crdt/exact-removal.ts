@@ -22,6 +22,7 @@ import {
   stockKey,
   withDuplicatesIn,
 } from "./names.ts";
+import { withResetsOfHiddenSums } from "./orphan-resets.ts";
 import { samePath, startsWith } from "./path.ts";
 import { type Cell, findCells, idOf, type Row, type TombstoneCell } from "./row.ts";
 import { EMPTY_TOMBSTONE, namesSomething, type TombstoneContent } from "./tombstone.ts";
@@ -95,6 +96,12 @@ export function seenByName({ stored, shown, ops, namings }: ExactWrite, seen: Se
 /** Adds the tombstones that a plan needs. Throws AbsentValues and FoldedCounts.
  *  @param seen the result of `seenByName` */
 export function withTombstones<T extends Plan>(write: ExactWrite, seen: Seen, plan: T): T {
+  const exact = addTombstones(write, seen, plan);
+  const adds = withResetsOfHiddenSums(write.stored, exact.adds);
+  return adds === exact.adds ? exact : { ...exact, adds };
+}
+
+function addTombstones<T extends Plan>(write: ExactWrite, seen: Seen, plan: T): T {
   const { stored, ops, namings } = write;
   const writable = withoutHidden(stored);
   const known = seen === "blind" ? null : new Set(seen.map(dotKey));

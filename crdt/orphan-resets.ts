@@ -1,11 +1,13 @@
 import type { Summarizer } from "./blocks.ts";
 import { isOfCounter } from "./content.ts";
-import { type Cell, largeCells, type Row } from "./row.ts";
+import { sumsKey } from "./counter.ts";
+import type { Add } from "./entry.ts";
+import { type Cell, findCells, largeCells, type Row } from "./row.ts";
 
 // A reset and a delete of a counter leave nothing, in either order. If they are concurrent, the delete removes the sums,
 // but not the reset, which it hasn't seen. So a reset with `needsSums` is hidden while its counter has no sums (I16).
 
-function needsSums({ content }: Cell): boolean {
+function needsSums({ content }: Add): boolean {
   return content.kind === "reset" && content.needsSums === true;
 }
 
@@ -33,4 +35,20 @@ export function orphanResetsAmong(cells: readonly Cell[]): readonly Cell[] {
 export function hasOrphanReset(row: Row): boolean {
   const parts = largeCells(row)?.each(countersIn) ?? [countersIn([...row.cells.values()])];
   return parts.some(({ resets }) => resets.map(placeOf).some((at) => !parts.some(({ withSums }) => withSums.has(at))));
+}
+
+/** A sum that a tombstone names is hidden once a reset has cancelled the rest of it. Such a reset must show by itself.
+ *  Returns `adds` if they have no such reset. */
+export function withResetsOfHiddenSums(stored: Row, adds: readonly Add[]): readonly Add[] {
+  if (!adds.some(needsSums)) return adds;
+  const tombstones = [...findCells(stored, "tombstone"), ...adds];
+  const named = new Set(
+    tombstones.flatMap(({ content }) => (content.kind === "tombstone" ? content.ranges.map(sumsKey) : [])),
+  );
+  if (named.size === 0) return adds;
+  return adds.map((add) => {
+    if (add.content.kind !== "reset" || !add.content.seen.some((sums) => named.has(sumsKey(sums)))) return add;
+    const { needsSums: _, ...content } = add.content;
+    return { ...add, content };
+  });
 }

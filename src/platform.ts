@@ -2,7 +2,7 @@ import { closeSync, constants, fsyncSync, openSync, renameSync } from "node:fs";
 import { open, rename, rm } from "node:fs/promises";
 import { setTimeout as sleep } from "node:timers/promises";
 
-// Everything that differs between operating systems (docs/concepts/reliability.md, Operating systems). Each function reads the
+// Everything that differs between operating systems (docs/operate/deployment.md, Operating systems). Each function reads the
 // platform when it is called, so that tests can imitate another one.
 
 const isWindows = (): boolean => process.platform === "win32";

@@ -10,7 +10,7 @@ import { compareTwins } from "../twins.ts";
 /** Each of these compares enough records. After a change, check the planted bug `edit-dated-at-arrival`. */
 const REGRESSION_SEEDS = [1, 2, 3];
 // Seed 586617 fails: `json-merge` hides a field, because the node is missing a write that the device had received
-// (docs/concepts/reliability.md, Known faults). Add it to the list above with its fix.
+// (docs/reference/edge-cases/offline.md). Add it to the list above with its fix.
 // More of them: DEVICE_SEEDS=1000 npx vitest run test/sim/scenarios/device-as-region.test.ts
 const SEEDS = seedsFor("device as region", {
   regression: REGRESSION_SEEDS,
