@@ -30,6 +30,8 @@ export interface CountOp {
   readonly isOwed?: boolean;
   /** The write is refused if no bounds are known. */
   readonly needsBounds?: boolean;
+  /** An earlier write of the same atomic batch has created the counter, so this one changes its initial stock. */
+  readonly isOfCreation?: boolean;
   /** For a hold: names a share of the counter. The held amount may be returned (`release`), so it frees no capacity
    *  below an upper bound. The write is refused if the counter with this share is gone, or if this is null because
    *  there was no counter. */

@@ -80,9 +80,22 @@ export function withWaiting(adds: readonly Add[], shared: readonly Amounts[]): r
   });
 }
 
-function ownIn({ value, down, up, moves, settled }: ShareContent): Amounts {
+/** Leaves out an unopened initial stock: the duplicates of a creation are ranked like any rivals (escrow-opening.ts). */
+function ownIn(share: ShareContent): Amounts {
+  const { value, down, up, moves, settled } = withoutUnopened(share);
   const net = netGiven(moves, settled);
   return { value: value + net.down, down: down === null ? 0n : down + net.down, up: up === null ? 0n : up + net.up };
+}
+
+function withoutUnopened(share: ShareContent): ShareContent {
+  const { value, down, up, unopened } = share;
+  if (!unopened) return share;
+  return {
+    ...share,
+    value: value - unopened.value,
+    down: down === null ? null : down - unopened.down,
+    up: up === null ? null : up - unopened.up,
+  };
 }
 
 // ---- in the row
@@ -152,7 +165,7 @@ export function withUncounted<T extends Pick<Row, "cells">>(row: T, duplicated: 
     const name = isShare(cell) ? dotKey(nameOf(cell)) : null;
     const excluded = name === null ? undefined : uncounted.get(name);
     if (name === null || !excluded || !isShare(cell)) return [[key, cell]];
-    if (partlyDeleted.has(name) && isNothing(cell.content, excluded)) return [];
+    if (partlyDeleted.has(name) && isNothing(withoutUnopened(cell.content), excluded)) return [];
     return [[key, { ...cell, content: { ...cell.content, uncounted: excluded } }]];
   });
   return { ...row, cells: new Map(cells) };

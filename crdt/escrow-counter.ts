@@ -5,7 +5,16 @@ import type { CrdtType, Plan, SeenCell, SlotView } from "./contract.ts";
 import { type CountOp, MAX_STEP, type Runs, type Unheard } from "./counter.ts";
 import { compareDots, type Dot, dotKey } from "./dot.ts";
 import { planMerge } from "./escrow-merge.ts";
-import { type Bounded, type Held, isMergedInto, netGiven, type Rights, type Side } from "./escrow-share.ts";
+import { awaitsOpening, opened, openIdsOf, type Witnesses } from "./escrow-opening.ts";
+import {
+  type Amounts,
+  type Bounded,
+  type Held,
+  isMergedInto,
+  netGiven,
+  type Rights,
+  type Side,
+} from "./escrow-share.ts";
 import {
   ALL_COUNTS,
   collected,
@@ -34,8 +43,8 @@ import { type Cell, hasKind, type Row } from "./row.ts";
 // An escrow counter, which stays within its bounds even if nodes that can't reach each other update it (Balegas et al.
 // 2015). Its value is divided into shares, one for each node. Each share keeps its own bounds, so the sum keeps them
 // too. A node counts only in its own share, and other nodes transfer rights to it when it runs short. A delete removes
-// the whole counter, also the shares that it didn't see (exact-removal.ts). If two counters were created concurrently,
-// their values and bounds add up.
+// the whole counter, also the shares that it didn't see (exact-removal.ts). Of counters that were created concurrently,
+// only one keeps its initial stock (escrow-opening.ts).
 
 export type BoundedOp =
   /** Creates a counter. A null bound means no bound on that side. */
@@ -45,8 +54,20 @@ export type BoundedOp =
       readonly min: bigint | null;
       readonly max: bigint | null;
       readonly id?: number;
+      /** If set, the counter is unopened (escrow-opening.ts). Otherwise it is open at once. */
+      readonly opening?: { readonly needsMajority: boolean };
     }
   | CountOp
+  /** Opens the counter that began with this share, if these witnesses suffice (escrow-opening.ts). */
+  | {
+      readonly op: "open";
+      readonly share: Dot;
+      readonly witnesses: Witnesses;
+      readonly runs?: Runs;
+      readonly unheard?: Unheard;
+    }
+  /** Makes the writer's run the heir of these shares, unless they have left the runs `from` meanwhile. */
+  | { readonly op: "inherit"; readonly shares: readonly Dot[]; readonly from: Runs; readonly unheard?: Unheard }
   /** Reverts the bounds with which a share was created, whatever was counted in it since. */
   | { readonly op: "unbound"; readonly share: Dot; readonly runs?: Runs }
   /** Removes a share, unless a client has counted in it after the version `counted`. */
@@ -102,6 +123,13 @@ export const bounded: CrdtType<BoundedOp, Bounded> = {
         return give(op, shares, own);
       case "merge":
         return hasFeature(slot, "shareMerges") ? planMerge(shares, own, sharesIn(op.stable)) : NOTHING;
+      case "open":
+        return planShares(
+          own.filter(isNamed(op.share)).flatMap((share) => opened(share, shares, op.witnesses) ?? []),
+          "moved",
+        );
+      case "inherit":
+        return inherit(op, shares, slot);
       case "unbound":
         return planShares(own.filter(isNamed(op.share)).map(unbound), "moved");
       case "end":
@@ -139,17 +167,38 @@ const lowestOf = ({ value, down }: Share): bigint | null => (down === null ? nul
 const highestOf = ({ value, up }: Share): bigint | null => (up === null ? null : value + up);
 
 function heldIn(shares: readonly Share[]): Held[] {
-  return shares.flatMap((share) => {
+  return shares.flatMap((share): Held[] => {
     if (!share.name) return [];
     const { name, waiting } = share;
     const { down, up } = counting(collected(share, shares));
     const run = runOf(share, name);
-    return [{ name, id: share.id, run, node: nodeOfActor(run), isClosed: share.isClosed ?? false, down, up, waiting }];
+    const held = {
+      name,
+      id: share.id,
+      run,
+      node: nodeOfActor(run),
+      isClosed: share.isClosed ?? false,
+      down,
+      up,
+      waiting,
+    };
+    if (share.outranked) return [{ ...held, isOutranked: true }];
+    if (!awaitsOpening(share)) return [held];
+    const latest = share.cells.find(({ content }) => content.kind === "share" && content.version === share.version);
+    return [{ ...held, unopened: { down: share.unopened.down, up: share.unopened.up, dot: latest?.dot ?? name } }];
   });
 }
 
+/** The counter with bounds at one path of a record. */
+export interface BoundedAt {
+  readonly path: readonly string[];
+  readonly held: readonly Held[];
+  /** How many initial stocks add up in its value. More than one only if concurrent creations were all opened. */
+  readonly openCreations: number;
+}
+
 /** The counters with bounds in a record, and how far each node may go in each of them, as far as this node knows. */
-export function boundedIn(row: Row): readonly { readonly path: readonly string[]; readonly held: readonly Held[] }[] {
+export function boundedIn(row: Row): readonly BoundedAt[] {
   if (!hasKind(row, "share")) return NO_COUNTERS;
   const counters = new Map<string, { readonly path: readonly string[]; readonly cells: Cell[] }>();
   for (const cell of withoutHidden(row).cells.values()) {
@@ -159,15 +208,19 @@ export function boundedIn(row: Row): readonly { readonly path: readonly string[]
     if (counter) counter.cells.push(cell);
     else counters.set(at, { path: cell.path, cells: [cell] });
   }
-  return [...counters.values()].map((counter) => ({
-    path: counter.path,
-    held: heldIn(withoutMerged(sharesIn(counter.cells))),
-  }));
+  return [...counters.values()].map(({ path, cells }) => {
+    const shares = withoutMerged(sharesIn(cells));
+    return { path, held: heldIn(shares), openCreations: openIdsOf(shares).size };
+  });
 }
 
 const NO_COUNTERS: ReturnType<typeof boundedIn> = [];
 
-function begin({ value, min, max, id }: BoundedOp & { op: "bound" }, shares: readonly Share[], slot: SlotView): Plan {
+function begin(
+  { value, min, max, id, opening }: BoundedOp & { op: "bound" },
+  shares: readonly Share[],
+  slot: SlotView,
+): Plan {
   if (!hasFeature(slot, "boundedCounters"))
     throw new InputError(
       "level-not-final",
@@ -182,9 +235,10 @@ function begin({ value, min, max, id }: BoundedOp & { op: "bound" }, shares: rea
     throw new InputError("bad-bounds", "a counter's initial value and bounds must be between -2^63 and 2^63");
   const down = min === null ? null : value - min;
   const up = max === null ? null : max - value;
+  const unopened = opening && { unopened: { value, down: down ?? 0n, up: up ?? 0n, ...opening } };
   // Remove the shares that outlived the previous counter.
   return {
-    ...planShares([{ ...EMPTY, ...(id !== undefined && { id }), value, down, up }], "counted"),
+    ...planShares([{ ...EMPTY, ...(id !== undefined && { id }), value, down, up, ...unopened }], "counted"),
     removes: shares.flatMap(({ cells }) => cells),
   };
 }
@@ -204,10 +258,15 @@ const EMPTY: Share = {
 
 /** An empty share that is bounded on the same sides as the other shares.
  *  @param of a share of the counter to which the new share belongs */
-function emptyShare(shares: readonly Share[], of = shares.find(({ counted }) => counted > 0) ?? shares[0]): Share {
-  const isFree = (side: Side): boolean => shares.every((share) => share[side] === null);
+function emptyShare(shares: readonly Share[], of = shares.find(isOfFirstCounter) ?? shares[0]): Share {
   const id = of?.id;
+  const alike = shares.some(({ outranked }) => outranked) ? shares.filter((share) => share.id === id) : shares;
+  const isFree = (side: Side): boolean => alike.every((share) => share[side] === null);
   return { ...EMPTY, ...(id !== undefined && { id }), down: isFree("down") ? null : 0n, up: isFree("up") ? null : 0n };
+}
+
+function isOfFirstCounter({ counted, outranked }: Share): boolean {
+  return counted > 0 && !outranked;
 }
 
 /** An empty share for each counter at this path of which the writer has no open share. */
@@ -218,7 +277,7 @@ function missingShares(shares: readonly Share[], own: readonly Share[]): Share[]
 }
 
 function count(
-  { by, isOwed = false, needsBounds = false, heldFrom }: CountOp,
+  { by, isOwed = false, needsBounds = false, heldFrom, isOfCreation = false }: CountOp,
   path: readonly string[],
   shares: readonly Share[],
   own: readonly Share[],
@@ -231,14 +290,39 @@ function count(
   for (const stored of own.length > 0 ? own : [emptyShare(shares)]) {
     if (remaining === 0n) break;
     const share = collected(stored, shares);
-    const step = stepOf(free(share), remaining);
+    // What the creating request counts only changes the initial stock, so it need not wait for the opening.
+    const initial = awaitsOpening(share) && (share.name === null || isOfCreation) ? initialOf(share) : null;
+    const step = stepOf(initial ?? free(share), remaining);
     remaining -= step;
-    if (step !== 0n) changed.push(moved(share, step, isHeld ? 0n : step));
+    if (step === 0n) continue;
+    const counted = (part: Share): Share => moved(part, step, isHeld ? 0n : step);
+    changed.push(initial ? withInitial(counted(share), counted(initial)) : counted(share));
   }
   if (remaining === 0n) return planShares(changed, isOwed ? "moved" : "counted");
   if (isOwed) return planShares(owing(changed, own[0] ?? emptyShare(shares), remaining), "moved");
   const [side, lacking] = remaining < 0n ? (["down", -remaining] as const) : (["up", remaining] as const);
   throw new OutOfBounds({ path, side, lacking, counter: totalOf(shares), held: heldIn(shares) });
+}
+
+/** The share with only its initial stock. */
+function initialOf(share: Share & { readonly unopened: Amounts }): Share {
+  const { value, down, up } = share.unopened;
+  return { ...share, value, down: share.down === null ? null : down, up: share.up === null ? null : up };
+}
+
+function withInitial(share: Share, { value, down, up }: Share): Share {
+  const { unopened } = share;
+  return unopened ? { ...share, unopened: { ...unopened, value, down: down ?? 0n, up: up ?? 0n } } : share;
+}
+
+function inherit(op: BoundedOp & { op: "inherit" }, shares: readonly Share[], { actor }: SlotView): Plan {
+  const lost = op.shares.flatMap((name) =>
+    shares.filter(isNamed(name)).filter((share) => op.from.includes(runOf(share, name))),
+  );
+  return planShares(
+    lost.map((share) => ({ ...share, heir: actor })),
+    "moved",
+  );
 }
 
 /** Writes a share even if nothing changes, because the writes of several nodes for one hold are compared
@@ -317,7 +401,7 @@ function give(op: BoundedOp & { op: "give" }, shares: readonly Share[], own: rea
 
 function handOver(shares: readonly Share[], own: readonly Share[], to: Dot): Plan {
   const next = shares.find(isNamed(to));
-  const left = own.filter((share) => share.waiting.length > 0 && !isNamed(to)(share));
+  const left = own.filter((share) => (share.waiting.length > 0 || awaitsOpening(share)) && !isNamed(to)(share));
   return next
     ? planShares(
         left.map((share) => ({ ...share, heir: runOf(next, to) })),
@@ -346,6 +430,16 @@ export function clientsPartOf(cells: readonly SeenCell[]): ClientsPart {
     max = max === null || share.up === null ? null : max + share.value + share.up + down + up;
   }
   return { value, min, max, counts: countsOf(shares) };
+}
+
+/** What clients have counted in the state of a share that this cell stores. An outranked creation counts without its
+ *  initial stock.
+ *  @param cells the cells of the share's counter */
+export function clientsValueIn(cell: SeenCell, cells: readonly SeenCell[]): bigint {
+  const { value } = clientsPartOf([cell]);
+  if (cell.content.kind !== "share" || !cell.content.unopened) return value;
+  const isOutranked = sharesIn(cells).some((share) => share.outranked && share.cells.includes(cell));
+  return isOutranked ? value - cell.content.unopened.value : value;
 }
 
 /** A counter from before the feature `shareMerges` keeps the list that older nodes compute, until its first merge. */

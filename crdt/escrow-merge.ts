@@ -1,6 +1,7 @@
 import { type NodeId, nodeOfActor } from "../src/core/kernel/ids.ts";
 import type { Plan } from "./contract.ts";
 import { compareDots, type Dot, type DotKey, dotKey } from "./dot.ts";
+import { awaitsOpening, opened } from "./escrow-opening.ts";
 import { isMergedInto, type Move, netGiven, type Rights } from "./escrow-share.ts";
 import {
   collected,
@@ -9,6 +10,7 @@ import {
   giving,
   greater,
   inTransit,
+  isNamed,
   joinDigests,
   planShares,
   runOf,
@@ -43,7 +45,8 @@ import { type Cell, findCells, hasKind, type Row } from "./row.ts";
 // has absorbed. So this range of names tells a merged share from a deleted one, for the holds and duplicates that still
 // refer to it. A share that the node may not spend, or has inherited from another node, stays by itself, and the shares
 // before and after it merge separately. Shares of counters that were created concurrently at one path never merge with
-// each other. A share with a duplicate that doesn't count (duplicates.ts) is never final.
+// each other. A share with a duplicate that doesn't count (duplicates.ts) is never final. A share with an unopened
+// stock stays by itself, too. A round opens it if it is the first (escrow-opening.ts), because all owners have it then.
 //
 // For example, a stock of 20 has the lower bound 0, so each share's rights equal its value. Node A has the shares A1,
 // A2 and A3, from oldest to newest, and node B has B1:
@@ -75,7 +78,8 @@ type Named = Share & { readonly name: Dot };
 export function planMerge(shares: readonly Share[], own: readonly Share[], stable: readonly Share[]): Plan {
   const isGone = goneIn(stable);
   const isFinal = finalIn(shares, stable);
-  const changed: Share[] = [];
+  const isStable = ({ name }: Share): boolean => name !== null && stable.some(isNamed(name));
+  const changed: Share[] = own.filter(isStable).flatMap((share) => opened(share, shares, "all") ?? []);
   const merged: Share[] = [];
   for (const chain of chainsOf(shares, (share) => own.includes(share))) {
     const kept: Named[] = [];
@@ -99,7 +103,7 @@ function chainsOf(shares: readonly Share[], isChosen: (share: Named) => boolean)
   const lastOfCounter = new Map<Share["id"], Named[]>();
   for (const share of shares.filter(hasName).sort((a, b) => compareDots(a.name, b.name))) {
     const chain = lastOfCounter.get(share.id);
-    if (!isChosen(share)) lastOfCounter.delete(share.id);
+    if (!isChosen(share) || share.unopened) lastOfCounter.delete(share.id);
     else if (chain && areAlike(chain[0] as Named, share)) chain.push(share);
     else {
       chains.push([share]);
@@ -161,6 +165,7 @@ function sumOf(into: Named, share: Named): Named {
   const counts = [into, share, { name: into.name, counted }].map(countsDigest).reduce(joinDigests);
   const sum = {
     ...into,
+    ...(share.wasOpened && { wasOpened: share.wasOpened }),
     counted,
     value: into.value + share.value,
     down: into.down === null ? null : into.down + (share.down ?? 0n),
@@ -202,6 +207,8 @@ function hasSteps(shares: readonly Share[], node: NodeId): boolean {
   const isGone = goneIn(shares);
   const isUntidy = (share: Named): boolean =>
     share.isClosed || [...share.moves.values()].some(isGone) || collectedFromClosed(share, shares) !== share;
-  const chains = chainsOf(shares, (share) => nodeOfActor(runOf(share, share.name)) === node);
+  const isOwn = (share: Named): boolean => nodeOfActor(runOf(share, share.name)) === node;
+  if (shares.filter(hasName).some((share) => awaitsOpening(share) && isOwn(share))) return true;
+  const chains = chainsOf(shares, isOwn);
   return chains.some((chain) => chain.length > 1 || chain.some(isUntidy));
 }

@@ -38,9 +38,18 @@ export interface ShareContent {
   /** What the share gave minus what it got, in moves that it no longer lists. Never zero on both sides. */
   readonly settled?: Rights;
   readonly merged?: Merged;
+  /** The part of the amounts with which the share's counter was created, until it is opened (escrow-opening.ts). */
+  readonly unopened?: Unopened;
+  /** The share had the initial stock of its counter, and was opened. */
+  readonly wasOpened?: true;
   /** The amounts that are excluded as duplicates. Set only where a row is read or checked (duplicate-shares.ts), and
    *  never stored. */
   readonly uncounted?: Uncounted;
+}
+
+export interface Unopened extends Amounts {
+  /** False if the creator may open the counter alone. */
+  readonly needsMajority: boolean;
 }
 
 /** The shares that were merged into a share: all of its counter whose names come after its own, up to `last`. */
@@ -118,6 +127,29 @@ export function hasMore({ waiting, heir }: ShareContent): boolean {
 /** Does the share hold more than feature level 4 can read? */
 export function hasMergeFields({ isClosed, settled, merged }: ShareContent): boolean {
   return isClosed !== undefined || settled !== undefined || merged !== undefined;
+}
+
+const OPENED = 0;
+const OPENS_ALONE = 1;
+const NEEDS_MAJORITY = 2;
+
+type OpeningFields = Pick<ShareContent, "unopened" | "wasOpened">;
+
+/** Does the share hold more than feature level 5 can read? */
+export function hasOpeningFields({ unopened, wasOpened }: ShareContent): boolean {
+  return unopened !== undefined || wasOpened !== undefined;
+}
+
+export function writeOpeningFields(out: Writer, { unopened }: OpeningFields): void {
+  out.u8(unopened ? (unopened.needsMajority ? NEEDS_MAJORITY : OPENS_ALONE) : OPENED);
+  if (unopened) writeAmounts(out, unopened);
+}
+
+export function readOpeningFields(input: Reader): OpeningFields {
+  const state = input.u8();
+  if (state > NEEDS_MAJORITY) throw new InputError("bad-encoding", "malformed share");
+  if (state === OPENED) return { wasOpened: true };
+  return { unopened: { ...readAmounts(input), needsMajority: state === NEEDS_MAJORITY } };
 }
 
 const MORE = 1;
@@ -266,8 +298,7 @@ export interface Bounded {
 /** How far the node that holds a share may go with it. */
 export interface Held {
   readonly name: Dot;
-  /** The id of its counter. Counters that were created concurrently at one path add up, but no rights pass between
-   *  them. */
+  /** The id of its counter. No rights pass between counters that were created concurrently at one path. */
   readonly id: number | undefined;
   readonly run: ActorId;
   readonly node: NodeId;
@@ -277,6 +308,10 @@ export interface Held {
   readonly up: bigint | null;
   /** The part of these amounts that waits until all owners have received the request that gave it. */
   readonly waiting: readonly GivenSince[];
+  /** The part of these amounts that waits until the counter is opened, and the dot that stores the share. */
+  readonly unopened?: Rights & { readonly dot: Dot };
+  /** Set if the share belongs to a concurrent creation whose initial stock doesn't count. */
+  readonly isOutranked?: true;
 }
 
 export interface GivenSince extends Rights {

@@ -2,10 +2,13 @@ import type { ActorId } from "../src/core/kernel/ids.ts";
 import type { Plan, SeenCell } from "./contract.ts";
 import type { Unheard } from "./counter.ts";
 import { compareDots, type Dot, type DotKey, dotKey } from "./dot.ts";
+import { awaitsOpening, type Ranked, ranked } from "./escrow-opening.ts";
 import {
+  type Amounts,
   type GivenSince,
   isMergedInto,
   type Move,
+  netGiven,
   type Rights,
   type ShareContent,
   type Side,
@@ -29,7 +32,7 @@ const NONE: Rights = { down: 0n, up: 0n };
 
 /** The latest known state of a share. Its holder continues from these amounts, but checks bounds without the
  *  `uncounted` part. */
-export interface Share extends Omit<ShareContent, "kind" | "moves" | "waiting"> {
+export interface Share extends Omit<ShareContent, "kind" | "moves" | "waiting">, Pick<Ranked, "outranked"> {
   readonly moves: ReadonlyMap<DotKey, Move>;
   readonly uncounted: Uncounted;
   readonly waiting: readonly (Waiting & GivenSince)[];
@@ -41,6 +44,7 @@ export interface Share extends Omit<ShareContent, "kind" | "moves" | "waiting"> 
  *  hundreds. */
 const sharesByCell = new WeakMap<SeenCell, Share>();
 
+/** @param cells of one path */
 export function sharesIn(cells: readonly SeenCell[]): Share[] {
   const shares = new Map<DotKey | null, Share>();
   for (const cell of cells) {
@@ -52,7 +56,7 @@ export function sharesIn(cells: readonly SeenCell[]): Share[] {
     const latest = known && known.version > share.version ? known : share;
     shares.set(key, known ? { ...latest, cells: [...known.cells, cell] } : share);
   }
-  return [...shares.values()];
+  return ranked([...shares.values()]);
 }
 
 /** Leaves out shares that were merged. Such a share is present only if repair has restored it, or if a lost disk has
@@ -102,21 +106,34 @@ export function stillWaiting(share: Share, unheard: Unheard = []): Share {
   return { ...share, waiting: share.waiting.filter(({ since }) => unheard.includes(dotKey(since))) };
 }
 
-/** The share without its uncounted amounts. */
+/** The share without the amounts that don't count: duplicates, and the initial stock of an outranked counter. */
 export function counting<T extends Share>(share: T): T {
-  const { value, down, up, uncounted } = share;
+  const { uncounted, unopened, outranked } = share;
+  const once = less(share, uncounted);
+  if (!outranked) return once;
+  const rest = unopened ? less(once, unopened) : once;
+  // The share is bounded on the same sides as the first counter, and adds nothing to those bounds.
+  const given = netGiven(share.moves.values(), share.settled);
+  const down = outranked.hasMin ? (rest.down ?? rest.value) : null;
+  const up = outranked.hasMax ? (rest.up ?? -(rest.value + given.down + given.up)) : null;
+  return { ...rest, down, up };
+}
+
+function less<T extends Share>(share: T, amounts: Amounts): T {
+  const { value, down, up } = share;
   return {
     ...share,
-    value: value - uncounted.value,
-    down: down === null ? null : down - uncounted.down,
-    up: up === null ? null : up - uncounted.up,
+    value: value - amounts.value,
+    down: down === null ? null : down - amounts.down,
+    up: up === null ? null : up - amounts.up,
   };
 }
 
 /** The share with only the rights that its holder may use now. */
 export function free(share: Share): Share {
   const { down, up, ...rest } = counting(share);
-  const waits = (side: Side): bigint => share.waiting.reduce((sum, rights) => sum + rights[side], 0n);
+  const waits = (side: Side): bigint =>
+    share.waiting.reduce((sum, rights) => sum + rights[side], awaitsOpening(share) ? share.unopened[side] : 0n);
   return { ...rest, down: down === null ? null : down - waits("down"), up: up === null ? null : up - waits("up") };
 }
 
@@ -172,7 +189,7 @@ export const greater = (a: bigint, b: bigint): bigint => (a > b ? a : b);
 
 export function planShares(shares: readonly Share[], how: "counted" | "moved"): Plan {
   return {
-    adds: shares.map(({ cells: _, uncounted: __, waiting, moves, ...share }) => ({
+    adds: shares.map(({ cells: _, uncounted: __, outranked: ___, waiting, moves, ...share }) => ({
       kind: "share",
       ...share,
       ...(waiting.length > 0 && { waiting }),

@@ -5,7 +5,7 @@ import { type CountRange, intersect, subtract, unite } from "./count-ranges.ts";
 import { sumsKey } from "./counter.ts";
 import { compareDots, type Dot, dotKey } from "./dot.ts";
 import type { Add } from "./entry.ts";
-import { clientsPartOf } from "./escrow-counter.ts";
+import { clientsPartOf, clientsValueIn } from "./escrow-counter.ts";
 import { foldAmong, isBefore, isSameName } from "./fold.ts";
 import { foldIntentsIn } from "./fold-plan.ts";
 import { planAtIntents } from "./fold-removal.ts";
@@ -163,7 +163,10 @@ class Tombstones {
     this.#stocks.add(key);
     const cells = met.filter((cell) => cell.content.kind === "share" && stockKey(cell) === key);
     const named = seenValueOf(share, { stocks: namings.flatMap(({ names }) => names.stocks) });
-    const stock = { value: named ?? clientsPartOf(cells).value, shares: cells.flatMap(amountIn) };
+    const stock = {
+      value: named ?? clientsPartOf(cells).value,
+      shares: cells.flatMap((cell) => amountIn(cell, cells)),
+    };
     this.#drafts.push({ path: share.path, content: { ...EMPTY_TOMBSTONE, ids: [[id, id]], stock } });
   }
 
@@ -284,11 +287,12 @@ class Tombstones {
   }
 }
 
-/** What clients have counted in a share, whatever it has given to other shares or got from them. */
-export function amountIn(cell: Cell): NonNullable<TombstoneContent["stock"]>["shares"] {
+/** What clients have counted in a share, whatever it has given to other shares or got from them.
+ *  @param cells the cells of its counter */
+export function amountIn(cell: Cell, cells: readonly Cell[]): NonNullable<TombstoneContent["stock"]>["shares"] {
   const { dot, content } = cell;
   if (content.kind !== "share") return [];
-  return [{ name: content.name ?? dot, version: content.version, amount: clientsPartOf([cell]).value }];
+  return [{ name: content.name ?? dot, version: content.version, amount: clientsValueIn(cell, cells) }];
 }
 
 /** Gives the values that a write adds the id that their writer has chosen. */

@@ -102,9 +102,19 @@ function newestStates(stock: RemovedStock, cells: readonly ShareCell[]): States 
     if (merging.some((into) => isMergedInto(name, into))) return;
     if (state.version >= (states.get(dotKey(name))?.version ?? 0)) states.set(dotKey(name), state);
   };
-  for (const cell of cells) for (const { name, ...state } of amountIn(cell)) note(name, { ...state, cell });
+  for (const cell of cells) {
+    const initial = repeatedStockIn(cell, stock);
+    for (const { name, version, amount } of amountIn(cell, initial === null ? cells : [cell]))
+      note(name, { version, amount: amount - (initial ?? 0n), cell });
+  }
   for (const { name, ...state } of stock.shares) note(name, state);
   return states;
+}
+
+/** The initial stock of a duplicate of the counter's creation that the remover had not seen; null for other shares. */
+function repeatedStockIn({ dot, content }: ShareCell, { shares }: RemovedStock): bigint | null {
+  if (!content.unopened || shares.length === 0) return null;
+  return shares.some(({ name }) => dotKey(name) === dotKey(content.name ?? dot)) ? null : content.unopened.value;
 }
 
 /** Zero as long as no share is known: the delete has arrived before its counter. */

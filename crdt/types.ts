@@ -27,6 +27,8 @@ export const BRINGS_VALUES: Readonly<Record<SlotOp["op"], boolean>> = {
   hold: false,
   give: false,
   merge: false,
+  open: false,
+  inherit: false,
   enable: true,
   disable: false,
   add: true,
@@ -55,6 +57,8 @@ export function planSlot(op: SlotOp, type: SlotType, slot: SlotView): Plan {
     case "hold":
     case "give":
     case "merge":
+    case "open":
+    case "inherit":
       return bounded.plan(op, slot);
     case "enable":
     case "disable":
@@ -84,6 +88,8 @@ export function slotTypeOfOp(op: SlotOp): SlotType {
     case "hold":
     case "give":
     case "merge":
+    case "open":
+    case "inherit":
       return "bounded";
     case "enable":
     case "disable":

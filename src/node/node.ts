@@ -278,6 +278,7 @@ function openServed(parts: ServedParts, closers: Closer[]): Served {
     { ...shared, everywhere: replica, chunks: parts.chunks, usage: () => parts.store.usage(), onFailure: fail },
     closers,
   );
+  replica.stockReclaim.ofShards = () => placement.shards.all.map((held) => held.replica.stockReclaim);
   bucketKeys.ofShards = () => placement.shards.all.map((held) => held.bucketKeys);
   const queries = extras.queries
     ? new ClusterQueries({ ...extras.queries, ...shared, replica, placement, config })

@@ -1,6 +1,8 @@
 import type { Cell, Dot, Entry, Layout } from "../../crdt/index.ts";
 import type { ActorId, NodeId, Region } from "../core/kernel/ids.ts";
 import type { JournalRecord, KeyRange, OpeningCount, OpeningPlace, OpeningRange, RowKey } from "../storage/store.ts";
+import type { Reclaimed } from "./escrow/stock-reclaim.ts";
+import type { StockWatch } from "./escrow/stock-watch.ts";
 import type { ExpiredKeys } from "./expiry/expired-keys.ts";
 import type { IgnoredCounts } from "./gc/ignored-counts.ts";
 import type { Durability } from "./peers/durability.ts";
@@ -53,6 +55,11 @@ export interface ReplicaApi {
   readonly layout: Layout;
   readonly owners: ReplicaSet;
   readonly ignoredCounts: Pick<IgnoredCounts, "recent">;
+  /** Bounded counters that need an operator. */
+  readonly stock: Pick<StockWatch, "problems"> & {
+    /** Gives the lost shares at all members to live nodes. Only for the replica that all members hold. */
+    reclaim(isDryRun: boolean): Promise<Reclaimed>;
+  };
   /** Knows which nodes have a write on disk, and waits until enough of them do. */
   readonly durability: Pick<Durability, "holders" | "isPossible" | "reach" | "refresh" | "join" | "secondReplica">;
   /** Knows how stale this replica can be, and waits until it is fresh enough. */
@@ -157,6 +164,7 @@ export interface ReplicaApi {
 }
 
 export { hasUnseenCount } from "./escrow/moved-shares.ts";
+export type { StockProblem } from "./escrow/stock-watch.ts";
 export type { Receipt } from "./idempotency/receipts.ts";
 export { type JournalEntry, readJournalRecord } from "./write/conflict-journal.ts";
 export type { Cell };

@@ -19,6 +19,7 @@ import type {
   WriteResult,
 } from "./api.ts";
 import { ClientWrites } from "./client-writes.ts";
+import { StockReclaim } from "./escrow/stock-reclaim.ts";
 import { ExpiredKeys } from "./expiry/expired-keys.ts";
 import { ActorRetirement } from "./gc/actor-retirement.ts";
 import { BucketBytes } from "./gc/bucket-bytes.ts";
@@ -81,6 +82,7 @@ export class Replica implements ReplicaApi {
   readonly summaries: VectorSummaries;
   readonly ends: ExpiredKeys;
   readonly ignoredCounts: IgnoredCounts;
+  readonly stockReclaim: StockReclaim;
   readonly actorRetirement: ActorRetirement;
   readonly #options: ReplicaOptions;
   readonly #partitions: readonly Partition[];
@@ -132,6 +134,7 @@ export class Replica implements ReplicaApi {
     this.bucketBytes = new BucketBytes({ ...options, rules: this.owners.rules });
     this.durability = parts.durability;
     this.ignoredCounts = parts.ignoredCounts;
+    this.stockReclaim = new StockReclaim({ ...parts, owners: this.owners, partitions: partitions.length });
     this.vectors = parts.peers.vectors;
     this.watermarks = parts.peers.watermarks;
     this.ends = new ExpiredKeys(options.store, parts.expiryFilter, parts.earliestNowMs);
@@ -202,6 +205,11 @@ export class Replica implements ReplicaApi {
     const { room, pipeline } = this.#parts;
     if (room.level === "full" || room.level === "scarce") return `disk-${room.level}`;
     return pipeline.isSlow ? "disk-slow" : null;
+  }
+
+  get stock(): ReplicaApi["stock"] {
+    const { watch } = this.#parts.escrow;
+    return { problems: () => watch.problems(), reclaim: (isDryRun) => this.stockReclaim.inCluster(isDryRun) };
   }
 
   /** What this node's shards share with this replica. */

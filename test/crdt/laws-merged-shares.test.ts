@@ -79,7 +79,7 @@ describe("a merge of shares", () => {
 
   it("adds nothing to what a concurrent delete has taken", () => {
     const { before, after, second } = mergedOnce();
-    const stock = { value: 15n, shares: [...before.cells.values()].flatMap(amountIn) };
+    const stock = { value: 15n, shares: [...before.cells.values()].flatMap((cell) => amountIn(cell, [cell])) };
     const content = { ...EMPTY_TOMBSTONE, ids: [[7, 7] as const], stock };
     const tombstone = { ...second, dot: { ...second.dot, seq: 99 }, content };
     const deleted = withCell({ cells: new Map(), stubs: new Map() }, tombstone);

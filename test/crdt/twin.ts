@@ -227,6 +227,8 @@ export class NaiveTwin implements Twin {
       case "hold":
       case "give":
       case "merge":
+      case "open":
+      case "inherit":
         return; // by their names, which no twin knows (bounded.test.ts)
       case "increment": {
         if (!here.some(({ kind }) => kind === "share")) {

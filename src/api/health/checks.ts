@@ -17,6 +17,7 @@ import { electionsFinding, lagFinding, raftStatusOf } from "./raft.ts";
 import { schemasFinding } from "./schemas.ts";
 import { setsFinding } from "./sets.ts";
 import { homesFinding, shardsFinding } from "./shards.ts";
+import { stockFinding } from "./stock.ts";
 import { maintenanceFinding, movesFinding, rebalanceFinding } from "./warnings.ts";
 
 // The health checks of a node. The status, the health report, the metrics and the reports to other nodes all come from this one list.
@@ -53,6 +54,7 @@ const CHECKS: { readonly [name: string]: HealthCheck } = {
   rows: { isOwn: true, look: rows },
   entries: { isOwn: true, look: entries },
   counters: { isOwn: true, look: (api, _, mayRead) => countersFinding(api, mayRead) },
+  stock: { isOwn: true, look: (api, _, mayRead) => stockFinding(api, mayRead) },
   objects: { isOwn: true, look: (api, _, mayRead) => objectsFinding(api, mayRead) },
   sets: { isOwn: true, look: ({ access }) => setsFinding(access.memberships) },
   shards: { isOwn: true, look: shardsFinding },

@@ -109,6 +109,7 @@ export interface ResponseNames {
   "POST /cluster/rebalance/resume": "placement.rebalance";
   "POST /cluster/repair": "cluster.operation";
   "POST /cluster/repair/accept": "cluster.acceptedLoss";
+  "POST /cluster/stock/reclaim": "cluster.reclaimedStock";
   "POST /cluster/security": "security.security";
   "POST /cluster/security/finalize": "security.security";
   "POST /cluster/security/rotate": "security.security";

@@ -19,6 +19,7 @@ import { clusterHealth, live, ready } from "./cluster/health.ts";
 import { getNetwork, getOperation, getPartition, listPartitions, putNetwork } from "./cluster/operations.ts";
 import { reloadSettings } from "./cluster/reload.ts";
 import { repairRoutes } from "./cluster/repair-routes.ts";
+import { stockRoutes } from "./cluster/stock-routes.ts";
 import { explainKey } from "./conflicts/handlers.ts";
 import { conflictRoutes } from "./conflicts/routes.ts";
 import { controlRoutes } from "./control-routes.ts";
@@ -472,6 +473,7 @@ function gossipRoutes(api: Api): Route[] {
 function replicaRoutes(api: Api): Route[] {
   return [
     ...repairRoutes(api),
+    ...stockRoutes(api),
     {
       method: "post",
       path: "/cluster/offer",

@@ -7,12 +7,20 @@ import { formatBytes, formatCount, formatEnd, shortId } from "../output/format.t
 import { type Output, stateText } from "../output/output.ts";
 import { labelColumn } from "./label-column.ts";
 import { repairCommand } from "./repair-command.ts";
+import { stockCommand } from "./stock-command.ts";
 import { waitCommand } from "./wait-command.ts";
 
 // The commands that show the state and the health of the cluster, and run anti-entropy.
 
 export function clusterCommands(): Command[] {
-  return [statusCommand("status"), healthCommand("health"), syncCommand(), repairCommand(), waitCommand()];
+  return [
+    statusCommand("status"),
+    healthCommand("health"),
+    syncCommand(),
+    repairCommand(),
+    stockCommand(),
+    waitCommand(),
+  ];
 }
 
 type StatusResponse = Lacking<ResponseOf<"GET /cluster/status">, "sameData">;

@@ -210,12 +210,18 @@ export function showExplanation(out: Output, response: ExplainResponse): void {
       dot.dot,
     ]),
   );
-  for (const { path, node, down, up } of response.held ?? []) {
+  for (const { path, node, down, up, unopened } of response.held ?? []) {
     const directions = [down === null ? "" : `${down} down`, up === null ? "" : `${up} up`].filter(
       (direction) => direction !== "",
     );
-    out.line(`${[...path, node].join(".")} may go ${directions.join(" and ")} by itself`);
+    out.line(
+      `${[...path, node].join(".")} may go ${directions.join(" and ")} by itself${unopened ? ", once the counter is opened" : ""}`,
+    );
   }
+  for (const { path, creations } of response.createdTwice ?? [])
+    out.line(
+      `${path.join(".") || "the counter"} was created ${creations} times concurrently, and the initial stocks add up`,
+    );
   if (journal.length === 0) return;
   out.line(`history (${formatCount(journal.length)} last):`);
   for (const { time, event, by, lost, taken } of journal) {

@@ -170,7 +170,10 @@ function withAdded(items: readonly Item[], { edit, ops, saw, counts }: Pending, 
   const stock = items.find((item) => hasBounds(item.typed) && isHere(item.path));
   if (stock) {
     const value = (stock.typed.value as number) + amountOf(leaf);
-    const names = stock.names.map((name) => `${idIn(name)}=${value}`);
+    // Concurrent creations have a name each, and the node compares the sum of the names' values.
+    const names = stock.names.map((name, i) =>
+      i > 0 ? name : `${idIn(name)}=${Number(name.split("=")[1]) + amountOf(leaf)}`,
+    );
     return items.map((item) => (item === stock ? { ...stock, names, typed: { ...stock.typed, value } } : item));
   }
   const ranges = counts.flatMap(([counter, name]) => (isHere(counter) ? name : []));

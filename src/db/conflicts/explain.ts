@@ -63,6 +63,7 @@ export async function explainKey(local: LocalShard, context: Context, key: RowKe
       why,
     })),
     held: heldViews(read.row),
+    createdTwice: createdTwiceViews(read.row),
     removedBeforeTheyCame: read.row.stubs.size,
     // The vector counts the writes to other keys too.
     vector: context.caller.may("read", key.bucket) ? vectorView(vectorFor(local, read)) : undefined,
@@ -73,7 +74,17 @@ export async function explainKey(local: LocalShard, context: Context, key: RowKe
 
 /** How far each node may still change each counter with bounds. */
 function heldViews(row: Row): View {
-  return boundedIn(row).flatMap(({ path, held }) => held.map(({ node, down, up }) => ({ path, node, down, up })));
+  return boundedIn(row).flatMap(({ path, held }) =>
+    held.map(({ node, down, up, unopened }) => ({ path, node, down, up, unopened: unopened && true })),
+  );
+}
+
+/** The counters with bounds in which the initial stocks of concurrent creations add up. */
+function createdTwiceViews(row: Row): View | undefined {
+  const counters = boundedIn(row).filter(({ openCreations }) => openCreations > 1);
+  return counters.length > 0
+    ? counters.map(({ path, openCreations }) => ({ path, creations: openCreations }))
+    : undefined;
 }
 
 async function deletionView(local: LocalShard, key: RowKey): Promise<View> {

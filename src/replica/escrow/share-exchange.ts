@@ -2,6 +2,7 @@ import type { GivenSince, Held, Op, Row, Side } from "../../../crdt/index.ts";
 import { boundedIn, compareDots, dotKey, lastSeq, parseDotKey, samePath, VersionVector } from "../../../crdt/index.ts";
 import { InputError, present } from "../../core/kernel/assert.ts";
 import { sleep } from "../../runtime/async/sleep.ts";
+import { withTimeout } from "../../runtime/async/timeout.ts";
 import type { Env } from "../../runtime/env/env.ts";
 import { LinkError, RemoteError } from "../../runtime/transport/link.ts";
 import { callRpc, type Outgoing, type RequestOf } from "../../runtime/transport/rpc.ts";
@@ -14,12 +15,14 @@ import type { OutboundPeer } from "../sync/outbound-peer.ts";
 import type { ClientWrite } from "../types/records.ts";
 import type { ReplicaSet } from "../types/replica-set.ts";
 import { ignoreTransient } from "../types/transient-errors.ts";
+import { Unavailable } from "../types/unavailable.ts";
 import type { VectorWaiters } from "../types/waiters.ts";
 import type { Accepted } from "../write/jobs.ts";
 import type { Pipeline } from "../write/pipeline.ts";
 import type { ShareDemand } from "./share-demand.ts";
 import type { Counter } from "./share-handoff.ts";
 import { sumOf, waitingIn } from "./share-shortage.ts";
+import { StockOpener } from "./stock-opener.ts";
 
 // Both sides of a transfer between two nodes: one node requests a part of a bounded counter, and the other gives it.
 
@@ -45,7 +48,7 @@ export interface ShareExchangeOptions {
   readonly pipeline: Pipeline;
   readonly waiting: VectorWaiters;
   readonly room: DiskSpaceMonitor;
-  readonly peers: Pick<Peers, "outgoing" | "showed" | "peerListener">;
+  readonly peers: Pick<Peers, "outgoing" | "showed" | "countsIn" | "peerListener">;
 }
 
 export class ShareExchange {
@@ -53,6 +56,7 @@ export class ShareExchange {
   readonly #demand: ShareDemand;
   readonly #isLeaving: () => boolean;
   readonly #syncBarrier: SyncBarrier;
+  readonly opener: StockOpener;
   readonly #inFlight = new Map<string, Promise<Outcome>>();
   /** False until this node has reached its peers after a start. Before that, a peer without a link may still be
    *  reachable. */
@@ -63,6 +67,7 @@ export class ShareExchange {
     this.#demand = demand;
     this.#isLeaving = isLeaving;
     this.#syncBarrier = new SyncBarrier(options);
+    this.opener = new StockOpener(options);
     options.peers.peerListener.rpc.handle(SHARE, (request) => this.#give(request));
   }
 
@@ -228,6 +233,8 @@ export class ShareExchange {
       return this.#write(request);
     };
     let given = await give(false);
+    const unopened = given.entry || BigInt(least) === 0n ? undefined : this.opener.dueIn(heldAt(given.row, path));
+    if (unopened) given = await give(!(await this.#openToGive(counter, unopened)));
     const rights = given.entry ? [] : this.unconfirmed(counter, heldAt(given.row, path), side);
     if (rights.length > 0) {
       const isFree = (await this.confirmRights(counter, rights, KNOWN_MS)) === "received";
@@ -235,6 +242,15 @@ export class ShareExchange {
     }
     const { entry } = given;
     return entry && "adds" in entry ? { dot: dotKey({ actor: entry.actor, seq: lastSeq(entry) }) } : null;
+  }
+
+  /** Opens a new counter from which another node wants to sell. The attempt goes on after this call has rejected, so that
+   *  node asks again. Resolves with false if this node is leaving, and has to hand over the unopened share. */
+  async #openToGive(counter: Counter, share: Held): Promise<boolean> {
+    const attempt = this.opener.open(counter, share, FIND_MS, !this.#isLeaving());
+    const isOpen = await withTimeout(this.#options.env.timers, KNOWN_MS, attempt, () => false);
+    if (!isOpen && !this.#isLeaving()) throw new Unavailable("catching-up", "the counter is not open yet");
+    return isOpen;
   }
 }
 

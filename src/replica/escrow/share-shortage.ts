@@ -35,16 +35,23 @@ export function explainRefusal(
   }
   if (!(result instanceof OutOfBounds)) return result;
   const { held, side } = result;
+  const whyUnopened = held.some(({ isOutranked }) => isOutranked)
+    ? " until it has reached all nodes, because the counter was created twice"
+    : " until it has reached a majority of the nodes with the new counter";
   // A node has one share for each run that counted while an owner was down.
   const amounts = new Map<string, { readonly holder: string; readonly why: string; readonly amount: bigint }>();
   for (const share of held) {
-    const waits = sumOf(share.waiting, side);
+    const unopened = share.unopened?.[side] ?? 0n;
+    const waits = sumOf(share.waiting, side) + unopened;
     const amount = isOwn(share) ? waits : (share[side] ?? 1n);
     if (amount <= 0n) continue;
     const [holder, why] =
       share.run === NOBODY
         ? ["nobody", " (it may have been sold already)"]
-        : [share.node, waits > 0n ? " until all nodes have heard of it" : whyNot(share.node)];
+        : [
+            share.node,
+            unopened > 0n ? whyUnopened : waits > 0n ? " until all nodes have heard of it" : whyNot(share.node),
+          ];
     amounts.set(holder + why, { holder, why, amount: amount + (amounts.get(holder + why)?.amount ?? 0n) });
   }
   const names = [...amounts.values()].map(({ holder, why, amount }) => `${holder} ${amount}${why}`);

@@ -2,6 +2,7 @@ import type { Held, Row, Side } from "../../../crdt/index.ts";
 import { boundedIn, OutOfBounds } from "../../../crdt/index.ts";
 import { present } from "../../core/kernel/assert.ts";
 import { type NodeId, parseNodeId } from "../../core/kernel/ids.ts";
+import { sleep } from "../../runtime/async/sleep.ts";
 import { within } from "../../runtime/async/timeout.ts";
 import { callRpc, type RequestOf } from "../../runtime/transport/rpc.ts";
 import type { RowKey, Store, StoreState } from "../../storage/store.ts";
@@ -14,6 +15,7 @@ import { Unavailable } from "../types/unavailable.ts";
 import type { Accepted } from "../write/jobs.ts";
 import type { Published } from "../write/pipeline.ts";
 import { mayMissShares, withSeenCounts } from "./moved-shares.ts";
+import { withNewStocks } from "./new-stock.ts";
 import { OrphanShares } from "./orphan-shares.ts";
 import { ShareDemand } from "./share-demand.ts";
 import {
@@ -28,6 +30,7 @@ import {
 import { type Counter, EscrowHandoff, type Passed } from "./share-handoff.ts";
 import { ShareMerger } from "./share-merger.ts";
 import { explainRefusal, shortageIn, sumOf, waitingIn } from "./share-shortage.ts";
+import { StockWatch } from "./stock-watch.ts";
 
 // Decides when shares of bounded counters move (crdt/escrow-counter.ts): for a write that needs more than this node's
 // share, as a prefetch, and when the node leaves. share-exchange.ts carries out each transfer.
@@ -40,6 +43,8 @@ const PREFETCH_MAX = 64;
 /** How long a node that stops tries to pass its shares on. Longer: more counters keep their stock; shorter: a faster
  *  restart. */
 const STOP_MS = 3_000;
+/** The pause before a node asks again for rights of a counter that is being opened. */
+const REOPEN_MS = 50;
 const SIDES = ["down", "up"] as const;
 const STILL_FETCHING =
   "this node is still fetching its share from the nodes that hold the rest of the counter. Nothing was written: retry, or use another node";
@@ -64,6 +69,7 @@ export class EscrowTransfers {
   readonly #orphanShares: OrphanShares;
   readonly exchange: ShareExchange;
   readonly #merger: ShareMerger;
+  readonly watch: StockWatch;
   readonly #demand = new ShareDemand();
   #hasAny: boolean;
 
@@ -74,6 +80,7 @@ export class EscrowTransfers {
     this.exchange = new ShareExchange(options, this.#demand, () => this.handoff.isLeaving);
     this.#merger = new ShareMerger(options);
     this.#hasAny = saved.settings.has(HAS_SHARES_SETTING);
+    this.watch = new StockWatch(options, () => this.#hasAny);
     this.handoff = new EscrowHandoff({
       env,
       reader,
@@ -88,16 +95,20 @@ export class EscrowTransfers {
 
   start(): void {
     if (this.#hasAny) this.#merger.resume();
+    this.watch.check();
   }
 
   stop(): void {
     this.#merger.stop();
+    this.watch.stop();
+    this.exchange.opener.stop();
   }
 
   /** Like `Pipeline.write`. A request that is refused because other nodes hold the rest is retried with what they
    *  give. */
-  async write(sent: readonly ClientWrite[], isAtomic = false): Promise<(Accepted | Error)[]> {
+  async write(given: readonly ClientWrite[], isAtomic = false): Promise<(Accepted | Error)[]> {
     const { store, pipeline } = this.#options;
+    const sent = isAtomic ? withNewStocks(given) : given;
     const requests =
       this.#hasAny && sent.some(mayMissShares)
         ? await Promise.all(sent.map((request) => withSeenCounts(store, pipeline, request)))
@@ -156,12 +167,23 @@ export class EscrowTransfers {
   /** Tries to get the rights that a refused write lacks. */
   async #obtain(counter: Counter, { side, lacking, held }: OutOfBounds, untilMs: number): Promise<Outcome> {
     const { exchange } = this;
-    const isLate = this.#options.env.clock.monotonicMs() >= untilMs;
+    const { clock, timers } = this.#options.env;
+    const unopened = exchange.opener.dueIn(held);
+    if (unopened?.unopened?.[side] && (await exchange.opener.open(counter, unopened, FIND_MS, true))) return "received";
+    const isLate = clock.monotonicMs() >= untilMs;
     const waiting = waitingIn(held.filter(exchange.isOwn), side);
     if (!isLate && (await exchange.confirmRights(counter, waiting)) === "received") return "received";
     if (sumOf(exchange.givers(held, side), side) < lacking) return "refused";
     if (isLate) return "pending";
-    return this.#demand.during(counter, side, lacking, () => exchange.find(counter, side, lacking, held));
+    const find = (): Promise<Outcome> =>
+      this.#demand.during(counter, side, lacking, () => exchange.find(counter, side, lacking, held));
+    let outcome = await find();
+    // The creator of a new counter may need as long to open it as this write waits.
+    while (outcome === "pending" && held.some((share) => share.unopened) && clock.monotonicMs() < untilMs) {
+      await sleep(timers, REOPEN_MS);
+      outcome = await find();
+    }
+    return outcome;
   }
 
   /** Why the rest can't be requested from a node. */
@@ -250,30 +272,41 @@ export class EscrowTransfers {
   committed({ rows, log }: Published): void {
     for (const working of rows) {
       const counters = boundedIn(working.row);
-      if (counters.length === 0) continue;
-      if (!this.#hasAny)
+      if (counters.length > 0 && !this.#hasAny) {
         void this.#options.pipeline.remember([{ name: HAS_SHARES_SETTING, value: "yes" }]).catch(() => false);
-      this.#hasAny = true;
+        this.#hasAny = true;
+      }
       if (this.#options.isReplaying) continue;
+      this.watch.committed(working.place, counters);
+      if (counters.length === 0) continue;
       void this.#orphanShares.takeAway(working, log).catch(ignoreTransient);
       const { bucket, key } = working.place;
       this.#merger.committed(working.place, working.row);
       for (const { path, held } of counters) {
         this.#demand.touch({ bucket, key, path });
+        this.#openSoon({ bucket, key, path }, held);
         if (!this.handoff.isLeaving) this.#refill({ bucket, key, path }, held, true);
       }
     }
+  }
+
+  /** Opens a new counter before its first sale, so that all nodes can prefetch their shares. */
+  #openSoon(counter: Counter, held: readonly Held[]): void {
+    const { opener } = this.exchange;
+    const share = opener.dueIn(held);
+    if (share && opener.inFlight < PREFETCH_MAX) void opener.open(counter, share, FIND_MS, false);
   }
 
   /** Requests more if less than half of the target is left here. For a new counter, or a counter in which this node is
    *  in debt, it makes the request even if this node hasn't written to the counter. */
   #refill(counter: Counter, held: readonly Held[], isNew = false): void {
     if (held.length === 0 || this.exchange.inFlight >= PREFETCH_MAX) return;
+    if (held.some(({ unopened }) => unopened)) return;
     const own = held.filter(this.exchange.isOwn);
     if (isNew && !this.#options.pipeline.runs.isLevel()) return;
     for (const side of SIDES) {
       const has = sumOf(own, side);
-      if (isNew && own.length > 0 && has >= 0n) continue;
+      if (isNew && own.some(({ isOutranked }) => !isOutranked) && has >= 0n) continue;
       const unconfirmed = this.exchange.unconfirmed(counter, held, side);
       const target = this.exchange.target(counter, held, side);
       if (unconfirmed.length > 0 && 2n * (has - sumOf(unconfirmed, side)) < target)

@@ -196,6 +196,13 @@ export const SHARE = defineRpc("share", shareBody, z.object({ dot: text }).nulla
 const takeBody = shareBody.pick({ bucket: true, key: true, path: true, side: true });
 /** The caller is leaving, and has a share that the other node should take over. */
 export const TAKE_SHARE = defineRpc("take-share", takeBody, z.boolean());
+const reclaimedCounter = takeBody.omit({ side: true }).extend({ node: text, down: text, up: text });
+/** Asks a member to take over the lost shares that are its task, in all its replicas (escrow/stock-reclaim.ts). */
+export const RECLAIM_STOCK = defineRpc(
+  "reclaim-stock",
+  z.object({ isDryRun: z.boolean() }),
+  z.object({ count: z.number().int().nonnegative(), counters: z.array(reclaimedCounter) }),
+);
 
 const headers = z.record(z.string().max(64), z.string().max(65_536));
 const readBody = z.object({

@@ -15,6 +15,7 @@ import {
 import { withTraces, writerOf } from "../../core/conflicts/field-provenance.ts";
 import { hasFeature } from "../../core/kernel/features.ts";
 import { dotsOfSeenShares } from "../escrow/moved-shares.ts";
+import { opsWithOpening } from "../escrow/new-stock.ts";
 import { alikeOf } from "../idempotency/deduplication.ts";
 import { sparingNewer } from "../idempotency/late-retry.ts";
 import type { ClientWrite } from "../types/records.ts";
@@ -85,7 +86,11 @@ function planOf(
   wish: LifeWish,
 ): Plan {
   const { owners, policies, expiryFilter } = batch.context;
-  const ops = countingFor(row, request.ops, mayCountFor, (dot) => hasAllHeard(place.partition, dot));
+  const isUncommitted = (dot: Dot): boolean =>
+    dot.actor === actor && !batch.context.partitions[place.partition]?.state.vector.covers(dot);
+  const ops = countingFor(row, opsWithOpening(request, owners, row, isUncommitted), mayCountFor, (dot) =>
+    hasAllHeard(place.partition, dot),
+  );
   const seen = request.seen === "blind" ? "blind" : dotsOf(expiryFilter.show(row, wish.nowMs).row, request.seen);
   if (seen !== "blind" && request.seenCounts)
     seen.push(...dotsOfSeenShares(expiryFilter.show(row, wish.nowMs).row, request.seenCounts));

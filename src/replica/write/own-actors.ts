@@ -59,6 +59,16 @@ export class OwnActors {
     return this.isOwn(run) && startOfActor(run) >= this.#since && this.isLevel();
   }
 
+  /** True for an earlier run of this node whose shares it may never spend, because this disk had lost writes. */
+  isFenced(run: ActorId): boolean {
+    return this.isOwn(run) && !this.#currentRuns.has(run) && startOfActor(run) < this.#since;
+  }
+
+  /** Grows whenever more runs are fenced; 0 if none is. */
+  get fencedBeforeMs(): number {
+    return this.#since;
+  }
+
   /** The rule of `mayCountFor`, as data for other nodes. Null until it is known whether the earlier runs are fenced. */
   selling(): ShareOwnership | null {
     return this.isLevel() ? { sinceMs: this.#since, runs: [...this.#currentRuns] } : null;

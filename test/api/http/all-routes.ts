@@ -138,6 +138,7 @@ export const ROUTES: readonly string[] = [
   "post /cluster/rebalance/resume",
   "post /cluster/repair",
   "post /cluster/repair/accept",
+  "post /cluster/stock/reclaim",
   "post /cluster/security",
   "post /cluster/security/finalize",
   "post /cluster/security/rotate",

@@ -68,6 +68,7 @@ const LINES: Readonly<Record<string, Line>> = {
   "GET /cluster/repair": {},
   "POST /cluster/repair": {},
   "POST /cluster/repair/accept": {},
+  "POST /cluster/stock/reclaim": {},
   "GET /cluster/gossip/keys": {},
   "POST /cluster/gossip/keys": { body: { operation: "use", key: "AAAAAAAAAAAAAAAAAAAAAA==" } },
   "GET /cluster/gossip/seeds": {},

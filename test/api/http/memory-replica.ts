@@ -68,6 +68,10 @@ interface Stored extends RowKey {
 /** A replica on one node and in memory, made of the real rules of crdt/: what the HTTP API is tested against before, and
  *  besides, the one with a disk. Entries pass to others only when a test calls `receiveFrom`. */
 export class MemoryReplica implements ReplicaApi {
+  readonly stock: ReplicaApi["stock"] = {
+    problems: () => ({ records: [], hasMore: false }),
+    reclaim: async () => ({ count: 0, counters: [] }),
+  };
   readonly ignoredCounts: ReplicaApi["ignoredCounts"] = { recent: () => [] };
   readonly node: NodeId;
   readonly region: Region;

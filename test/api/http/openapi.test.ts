@@ -193,6 +193,7 @@ const CALLS: readonly (readonly [route: string, path: string, init?: RequestInit
   ["get /cluster/gossip/seeds", "/cluster/gossip/seeds"],
   ["post /cluster/repair", "/cluster/repair"],
   ["post /cluster/repair/accept", "/cluster/repair/accept"],
+  ["post /cluster/stock/reclaim", "/cluster/stock/reclaim"],
   ["get /cluster/repair", "/cluster/repair"],
   ["get /v1/operations/{id}", "/v1/operations/repair-1"],
   ["post /v1/backup", "/v1/backup", json({})],

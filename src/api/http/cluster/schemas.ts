@@ -341,6 +341,30 @@ export const acceptedLoss = z
   })
   .openapi("AcceptedLoss");
 
+const rights = z.union([z.int(), z.string()]).openapi({ description: "An integer beyond 2^53 is a string." });
+
+export const reclaimedStock = z
+  .object({
+    dryRun: z.boolean(),
+    count,
+    counters: z
+      .array(
+        z.object({
+          bucket: z.string(),
+          key: z.string(),
+          path: z.array(z.string()),
+          node: z.string(),
+          down: rights,
+          up: rights,
+        }),
+      )
+      .openapi({
+        description:
+          "For each counter and each node that takes over shares of it: how far these shares may go down and up.",
+      }),
+  })
+  .openapi("ReclaimedStock");
+
 export const partition = z
   .object({
     partition: count,

@@ -244,10 +244,19 @@ export const explained = z
         why: z.string(),
       }),
     ),
-    held: z.array(z.object({ path, node: z.string(), down: amount, up: amount })).openapi({
-      description:
-        "For a bounded counter: how much each node may add or subtract without contacting others. Null means no bound.",
-    }),
+    held: z
+      .array(z.object({ path, node: z.string(), down: amount, up: amount, unopened: z.literal(true).optional() }))
+      .openapi({
+        description:
+          "For a bounded counter: how much each node may add or subtract without contacting others. Null means no bound. `unopened`: the share has the initial stock of a new counter, which can't be sold yet.",
+      }),
+    createdTwice: z
+      .array(z.object({ path, creations: count }))
+      .optional()
+      .openapi({
+        description:
+          "The bounded counters in which the initial stocks of concurrent creations add up. Absent if there is none.",
+      }),
     removedBeforeTheyCame: count,
     vector,
     deletion: z

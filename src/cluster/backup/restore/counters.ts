@@ -52,6 +52,7 @@ export async function reopen(replica: Pick<Replica, "write">, counters: readonly
       author: "restore",
       reason: "begun anew after a restore",
       life: "kept",
+      stockOpening: "at once",
       ops: [
         { path, removeAll: true },
         { path, slot: { op: "bound", value, min, max } },

@@ -141,7 +141,9 @@ function hasOtherStock(met: readonly Cell[], removed: readonly Cell[], names: Na
     const counter = shares.filter(({ path }) => share.content.kind === "share" && samePath(path, share.path));
     const values = new Map(counter.map((cell) => [idOf(cell), seenValueOf(cell, names) ?? 0n]));
     const shown = [...values.values()].reduce((sum, value) => sum + value, 0n);
-    return counter.length > 0 && clientsPartOf(counter).value !== shown;
+    // A device names each concurrent creation with its own value, also one whose initial stock doesn't count.
+    const current = [...values.keys()].map((id) => clientsPartOf(counter.filter((cell) => idOf(cell) === id)).value);
+    return current.reduce((sum, value) => sum + value, 0n) !== shown;
   });
 }
 
