@@ -66,7 +66,8 @@ export function takenBy(before: Row, after: Row, entry: Entry | null): readonly 
       if (!cell) return [];
       const { version, amount: earlier } = was.get(name) ?? { version: 0, amount: 0n };
       // Counts that cancel each other out are reported too.
-      const isCounted = after.cells.has(dotKey(cell.dot)) && hasCountAfter(cell.content, version);
+      const seenVersion = repeatedStockIn(cell, stock) === null ? version : Math.max(version, 1);
+      const isCounted = after.cells.has(dotKey(cell.dot)) && hasCountAfter(cell.content, seenVersion);
       return isCounted || amount !== earlier ? [{ cell, isCounted }] : [];
     });
     const amount = amountOf(stock, is);

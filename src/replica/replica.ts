@@ -81,7 +81,6 @@ export class Replica implements ReplicaApi {
   readonly followerRpc: FollowerRpc;
   readonly summaries: VectorSummaries;
   readonly ends: ExpiredKeys;
-  readonly ignoredCounts: IgnoredCounts;
   readonly stockReclaim: StockReclaim;
   readonly actorRetirement: ActorRetirement;
   readonly #options: ReplicaOptions;
@@ -133,7 +132,6 @@ export class Replica implements ReplicaApi {
     this.storedRecords = new StoredRecords({ ...options, ...parts, partitions, buckets });
     this.bucketBytes = new BucketBytes({ ...options, rules: this.owners.rules });
     this.durability = parts.durability;
-    this.ignoredCounts = parts.ignoredCounts;
     this.stockReclaim = new StockReclaim({ ...parts, owners: this.owners, partitions: partitions.length });
     this.vectors = parts.peers.vectors;
     this.watermarks = parts.peers.watermarks;
@@ -205,6 +203,10 @@ export class Replica implements ReplicaApi {
     const { room, pipeline } = this.#parts;
     if (room.level === "full" || room.level === "scarce") return `disk-${room.level}`;
     return pipeline.isSlow ? "disk-slow" : null;
+  }
+
+  get ignoredCounts(): IgnoredCounts {
+    return this.#parts.ignoredCounts;
   }
 
   get stock(): ReplicaApi["stock"] {

@@ -6,6 +6,8 @@ const law = (named: RegExp): Finder => ({ tests: "test/crdt/laws-merged-shares.t
 const scenario = (named: RegExp): Finder => ({ tests: "test/sim/scenarios/restarted-shares.test.ts", named });
 const MODEL = law(/never oversold/);
 
+const opening = (named: RegExp): Finder => ({ tests: "test/sim/scenarios/new-stock.test.ts", named });
+
 const merge = inFile("crdt/escrow-merge.ts");
 const counter = inFile("crdt/escrow-counter.ts");
 const duplicates = inFile("crdt/duplicate-shares.ts");
@@ -36,6 +38,14 @@ export const ofTheShares: readonly Mutant[] = [
   ]),
   inFile("src/replica/migration/plan.ts")("share-merged-returns-as-stray", law(/stray/), [
     " || isMergedIn(cells, value)",
+    "",
+  ]),
+  inFile("crdt/escrow-opening.ts")("stock-creations-add-up", opening(/one initial value/), [
+    "shares.length < 2 || !shares.some(isUnopened)",
+    "true",
+  ]),
+  inFile("src/replica/escrow/new-stock.ts")("stock-with-a-key-opens-alone", opening(/majority's side/), [
+    "idempotencyKey !== undefined || ",
     "",
   ]),
   exchange("share-frozen-run-asks-for-much", scenario(/later start/), [

@@ -1,6 +1,6 @@
 import type { StockProblem } from "../../replica/api.ts";
 import type { HttpDeps } from "../http/deps.ts";
-import { type Finding, found, type MayRead, named } from "./finding.ts";
+import { type Finding, found, type MayRead, named, warning } from "./finding.ts";
 import { replicasOf } from "./shards.ts";
 
 // The health check for bounded counters with shares that nobody can sell, or with several initial stocks.
@@ -28,5 +28,6 @@ export function stockFinding(deps: Pick<HttpDeps, "replica" | "placement">, mayR
     details.push(
       `bounded counters were created twice, and their stocks add up, in ${listOf(twice)}: count the stock, delete the counter and create it again`,
     );
-  return found(false, details.join("; "));
+  // Only the heir of a lost share knows of it, and only a check that fails is reported to the other nodes.
+  return lost.length > 0 ? found(false, details.join("; ")) : warning(details.join("; "));
 }

@@ -109,11 +109,11 @@ export interface ResponseNames {
   "POST /cluster/rebalance/resume": "placement.rebalance";
   "POST /cluster/repair": "cluster.operation";
   "POST /cluster/repair/accept": "cluster.acceptedLoss";
-  "POST /cluster/stock/reclaim": "cluster.reclaimedStock";
   "POST /cluster/security": "security.security";
   "POST /cluster/security/finalize": "security.security";
   "POST /cluster/security/rotate": "security.security";
   "POST /cluster/snapshot": "consensus.snapshot";
+  "POST /cluster/stock/reclaim": "cluster.reclaimedStock";
   "POST /cluster/sync": "cluster.sync";
   "POST /cluster/tokens": "config.joinTokenMade";
   "POST /cluster/upgrade/finalize": "cluster.finalized";

@@ -164,7 +164,8 @@ export const FEATURES = {
   lifetimes: 6,
   /** A counter that one node resets and another deletes is absent. Below this level, it is 0. */
   dependentResets: 6,
-  /** Bounded counters that are created concurrently have one initial stock. */
+  /** Bounded counters that are [created concurrently](docs/concepts/bounded-counters.md#concurrent-creations) have one
+   *  initial stock. Below this level, their stocks add up. */
   stockOpening: 6,
   /** A merge patch that both sides of a network partition accepted is applied once, if both results are equal. */
   valueDigests: 6,

@@ -1,6 +1,7 @@
 import { boundedIn, type Dot, type Row, samePath } from "../../../crdt/index.ts";
-import { type AtLevel, hasFeature } from "../../core/kernel/features.ts";
+import { hasFeature } from "../../core/kernel/features.ts";
 import type { ClientWrite } from "../types/records.ts";
+import type { ReplicaSet } from "../types/replica-set.ts";
 
 // Pure: tells the operations that create counters with bounds how these counters are opened (crdt/escrow-opening.ts).
 
@@ -10,17 +11,19 @@ export function createsStock(op: Op): boolean {
   return "slot" in op && op.slot.op === "bound";
 }
 
-/** The operations of a request, as they are planned at this feature level.
+/** The operations of a request, as they are planned in this replica.
  *  @param isUncommitted true for a dot of this node that no other node can have yet */
 export function opsWithOpening(
   request: ClientWrite,
-  cluster: AtLevel,
+  owners: Pick<ReplicaSet, "featureLevel" | "others" | "mayBeMore">,
   row: Row,
   isUncommitted: (dot: Dot) => boolean,
 ): ClientWrite["ops"] {
   const { ops, idempotencyKey, stockOpening, newStocks } = request;
-  if (!(newStocks || ops.some(createsStock)) || stockOpening === "at once" || !hasFeature(cluster, "stockOpening"))
+  if (!(newStocks || ops.some(createsStock)) || stockOpening === "at once" || !hasFeature(owners, "stockOpening"))
     return ops;
+  // The only owner can have no rival.
+  if (owners.others.length === 0 && !owners.mayBeMore()) return ops;
   const opening = { needsMajority: idempotencyKey !== undefined || stockOpening === "by a majority" };
   // In the retry of a batch, the creation may have been committed before.
   const isNew = (path: readonly string[]): boolean =>

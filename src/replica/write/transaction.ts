@@ -75,7 +75,15 @@ export interface TransactionContext {
   readonly maxDriftMs: number;
   readonly owners: Pick<
     ReplicaSet,
-    "self" | "featureLevel" | "mayNoteDuplicates" | "regions" | "mustTake" | "isFollower" | "rules"
+    | "self"
+    | "featureLevel"
+    | "mayNoteDuplicates"
+    | "regions"
+    | "mustTake"
+    | "isFollower"
+    | "rules"
+    | "others"
+    | "mayBeMore"
   >;
   readonly expiryFilter: ExpiryFilter;
   readonly folds: Pick<FoldSchedule, "grew" | "hasEnded">;

@@ -51,6 +51,9 @@ describe("a stock that is created twice", () => {
       shop.cutRegion("ap");
       for (const node of ["eu", "ap"]) {
         await ops(shop, node, "plain", bound(100));
+        const line = { bucket: "b", key: "imported", type: "counter", value: 100, min: 0 };
+        const headers = { "content-type": "application/x-ndjson" };
+        await shop.request(node, { method: "POST", path: "/v1/import", headers, body: `${JSON.stringify(line)}\n` });
         await ops(shop, node, "retried", bound(100), "", keyed("create"));
         await ops(shop, node, "delivered", bound(100));
         await ops(shop, node, "delivered", [{ op: "giveBack", by: 5 }]);
@@ -59,7 +62,7 @@ describe("a stock that is created twice", () => {
       await ops(shop, "ap", "bounds", [{ op: "bound", value: 3, max: 7 }]);
       await shop.kernel.sleep(1_000);
       await shop.rejoin();
-      for (const key of ["healthy", "plain", "retried", "bounds"]) await shop.expectStock(key, 100, "ap");
+      for (const key of ["healthy", "plain", "retried", "imported", "bounds"]) await shop.expectStock(key, 100, "ap");
       await shop.expectStock("delivered", 110);
       expect(await said(await ops(shop, "ap", "bounds", [{ op: "giveBack", by: 500 }]))).toBe("200 500");
       expect(await shop.health("eu")).not.toContain("created twice");
@@ -99,7 +102,7 @@ describe("a stock that is created twice", () => {
       await shop.stop("us");
       shop.start("us");
       await shop.rejoin();
-      expect(await shop.health("us")).toMatch(/"name":"stock","ok":false.*created twice/);
+      expect(await shop.health("us")).toMatch(/"name":"stock","ok":true,"warning":true.*created twice/);
       await del(shop, "eu", "stock");
       await shop.rejoin();
       expect(await shop.health("us")).not.toContain("created twice");

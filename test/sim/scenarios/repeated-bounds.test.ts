@@ -54,11 +54,12 @@ describe("what two nodes took for one request of a counter with bounds", () => {
     const cluster = await duringCut(async (c) => {
       for (const node of ["eu", "us"]) {
         expect((await ops(c, node, "seats", [bound(10)], "", named)).status).toBe(200);
-        sold += await sellOut(c, node, "seats");
+        sold += await sellOut(c, node, "seats", 4);
       }
     }, 20);
     await cluster.kernel.run(async () => {
-      expect(await everywhere(cluster, "seats")).toEqual([10, 10, 10]);
+      // Only the majority's side could open the counter.
+      expect([sold, ...(await everywhere(cluster, "seats"))]).toEqual([4, 6, 6, 6]);
       for (const node of ["us", "ap", "eu"]) sold += await sellOut(cluster, node, "seats");
       expect(sold).toBe(10);
     });

@@ -1,6 +1,7 @@
 import { describe, expect, it } from "vitest";
 import { type ExplainResponse, showExplanation } from "../../../src/cli/conflicts/conflict-commands.ts";
 import { Output } from "../../../src/cli/output/output.ts";
+import { hasFeature } from "../../../src/core/kernel/features.ts";
 import { SimCluster } from "../cluster.ts";
 import { allReady, del, everywhere, get, json, ops, said } from "./kit.ts";
 
@@ -52,7 +53,7 @@ function scenario(name: string, run: (c: SimCluster) => Promise<void>): void {
     await c.kernel.run(async () => {
       await allReady(c);
       await c.until(
-        () => c.names.every((node) => c.member(node).running?.replica.owners.featureLevel === 5),
+        () => c.names.every((node) => hasFeature(c.member(node).running?.replica.owners, "valueIds")),
         120_000,
         "level 5",
       );
