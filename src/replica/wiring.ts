@@ -279,17 +279,8 @@ export function makeParts(
   const peers: Peers = makePeers(options, { ...served, snapshots }, { ...events, timestamper, waiters });
   const durability = new Durability({ env, store, config, owners, partitions, peers, waiting, waiters });
   const reader = new RowReader({ ...context, env, store, pipeline, repair, ofNode, peers: () => peers.nearestFirst() });
-  const escrow = new EscrowTransfers({
-    ...options,
-    store,
-    node: config.node.id,
-    pipeline,
-    waiting,
-    room,
-    peers,
-    reader,
-    saved,
-  });
+  const forShares = { store, pipeline, waiting, room, peers, reader, saved, expiryFilter };
+  const escrow = new EscrowTransfers({ ...options, ...forShares, node: config.node.id });
   const clocks = { ...context, env, earliestNowMs };
   const expiryHorizon = new ExpiryHorizon({ ...clocks, replication });
   const expiryReaper = new ExpiryReaper({ ...clocks, store, pipeline, expiryHorizon, clocks, onOver: events.onOver });

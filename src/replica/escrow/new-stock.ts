@@ -16,7 +16,7 @@ export function createsStock(op: Op): boolean {
 export function opsWithOpening(
   request: ClientWrite,
   owners: Pick<ReplicaSet, "featureLevel" | "others" | "mayBeMore">,
-  row: Row,
+  shown: () => Row,
   isUncommitted: (dot: Dot) => boolean,
 ): ClientWrite["ops"] {
   const { ops, idempotencyKey, stockOpening, newStocks } = request;
@@ -28,7 +28,7 @@ export function opsWithOpening(
   // In the retry of a batch, the creation may have been committed before.
   const isNew = (path: readonly string[]): boolean =>
     (newStocks ?? []).some((other) => samePath(other, path)) &&
-    boundedIn(row).some(
+    boundedIn(shown()).some(
       (counter) =>
         samePath(counter.path, path) && counter.held.some(({ name, unopened }) => unopened && isUncommitted(name)),
     );

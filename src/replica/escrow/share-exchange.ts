@@ -7,6 +7,7 @@ import type { Env } from "../../runtime/env/env.ts";
 import { LinkError, RemoteError } from "../../runtime/transport/link.ts";
 import { callRpc, type Outgoing, type RequestOf } from "../../runtime/transport/rpc.ts";
 import type { RowKey } from "../../storage/store.ts";
+import type { ExpiryFilter } from "../expiry/expiry-filter.ts";
 import type { DiskSpaceMonitor } from "../limits/disk-space.ts";
 import type { Peers } from "../peers/peers.ts";
 import { SyncBarrier } from "../peers/sync-barrier.ts";
@@ -46,6 +47,7 @@ export interface ShareExchangeOptions {
   readonly env: Env;
   readonly owners: ReplicaSet;
   readonly pipeline: Pipeline;
+  readonly expiryFilter: Pick<ExpiryFilter, "show">;
   readonly waiting: VectorWaiters;
   readonly room: DiskSpaceMonitor;
   readonly peers: Pick<Peers, "outgoing" | "showed" | "countsIn" | "peerListener">;
@@ -233,7 +235,8 @@ export class ShareExchange {
       return this.#write(request);
     };
     let given = await give(false);
-    const unopened = given.entry || BigInt(least) === 0n ? undefined : this.opener.dueIn(heldAt(given.row, path));
+    const isNeeded = !given.entry && BigInt(least) > 0n;
+    const unopened = isNeeded && this.opener.dueIn(heldAt(this.#options.expiryFilter.show(given.row).row, path));
     if (unopened) given = await give(!(await this.#openToGive(counter, unopened)));
     const rights = given.entry ? [] : this.unconfirmed(counter, heldAt(given.row, path), side);
     if (rights.length > 0) {

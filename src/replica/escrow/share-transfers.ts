@@ -277,12 +277,15 @@ export class EscrowTransfers {
         this.#hasAny = true;
       }
       if (this.#options.isReplaying) continue;
-      this.watch.committed(working.place, counters);
+      // An expired counter may still be stored, but it is no rival of a new one.
+      const shown = counters.length === 0 ? working.row : this.#options.expiryFilter.show(working.row).row;
+      const live = shown === working.row ? counters : boundedIn(shown);
+      this.watch.committed(working.place, live);
       if (counters.length === 0) continue;
       void this.#orphanShares.takeAway(working, log).catch(ignoreTransient);
       const { bucket, key } = working.place;
       this.#merger.committed(working.place, working.row);
-      for (const { path, held } of counters) {
+      for (const { path, held } of live) {
         this.#demand.touch({ bucket, key, path });
         this.#openSoon({ bucket, key, path }, held);
         if (!this.handoff.isLeaving) this.#refill({ bucket, key, path }, held, true);

@@ -4,6 +4,7 @@ import type { NodeId } from "../../core/kernel/ids.ts";
 import { sleep } from "../../runtime/async/sleep.ts";
 import { pollUntil } from "../../runtime/async/timeout.ts";
 import type { Env } from "../../runtime/env/env.ts";
+import type { ExpiryFilter } from "../expiry/expiry-filter.ts";
 import type { Peers } from "../peers/peers.ts";
 import type { OutboundPeer } from "../sync/outbound-peer.ts";
 import type { ReplicaSet } from "../types/replica-set.ts";
@@ -26,6 +27,7 @@ export interface StockOpenerOptions {
   readonly env: Pick<Env, "clock" | "timers">;
   readonly owners: ReplicaSet;
   readonly pipeline: Pipeline;
+  readonly expiryFilter: Pick<ExpiryFilter, "show">;
   readonly waiting: VectorWaiters;
   readonly peers: Pick<Peers, "outgoing" | "countsIn">;
 }
@@ -127,7 +129,8 @@ export class StockOpener {
     const ops = [{ path, slot: { op: "open", share: name, witnesses } } as const];
     const [result] = await this.#options.pipeline.write([{ bucket, key, ops, seen: "blind", ...OPENING }]);
     if (result instanceof Error) throw result;
-    return !awaitsOpening(present(result, "each request has a result").row, path, name);
+    const { row } = this.#options.expiryFilter.show(present(result, "each request has a result").row);
+    return !awaitsOpening(row, path, name);
   }
 }
 

@@ -88,9 +88,8 @@ function planOf(
   const { owners, policies, expiryFilter } = batch.context;
   const isUncommitted = (dot: Dot): boolean =>
     dot.actor === actor && !batch.context.partitions[place.partition]?.state.vector.covers(dot);
-  const ops = countingFor(row, opsWithOpening(request, owners, row, isUncommitted), mayCountFor, (dot) =>
-    hasAllHeard(place.partition, dot),
-  );
+  const given = opsWithOpening(request, owners, () => expiryFilter.show(row, wish.nowMs).row, isUncommitted);
+  const ops = countingFor(row, given, mayCountFor, (dot) => hasAllHeard(place.partition, dot));
   const seen = request.seen === "blind" ? "blind" : dotsOf(expiryFilter.show(row, wish.nowMs).row, request.seen);
   if (seen !== "blind" && request.seenCounts)
     seen.push(...dotsOfSeenShares(expiryFilter.show(row, wish.nowMs).row, request.seenCounts));

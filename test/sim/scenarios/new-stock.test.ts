@@ -146,6 +146,21 @@ describe("a new stock", () => {
       expect(await shop.take("eu", "stock", 10)).toBe("200 80");
     }));
 
+  it("is not outranked by an expired counter that is still stored", () =>
+    inShop(async (shop) => {
+      for (const key of ["minority", "majority"]) await ops(shop, "eu", key, bound(5), "?w=all&ttl=5s");
+      await shop.kernel.sleep(2_000);
+      shop.cutRegion("ap");
+      await shop.kernel.sleep(5_000);
+      await ops(shop, "ap", "minority", bound(100), "", keyed("minority"));
+      await ops(shop, "eu", "majority", bound(100), "", keyed("majority"));
+      expect(await shop.take("ap", "minority", 1)).toMatch(/^409 /);
+      expect(await shop.take("us", "majority", 60)).toBe("200 40");
+      expect(await shop.health("eu")).not.toContain("created twice");
+      await shop.rejoin();
+      await shop.expectStock("minority", 100);
+    }));
+
   it("can be sold from in the request or the atomic batch that creates it, and held afterwards", () =>
     inShop(async (shop) => {
       const take = [{ op: "take", by: 30 }];
