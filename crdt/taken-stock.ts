@@ -66,7 +66,8 @@ export function takenBy(before: Row, after: Row, entry: Entry | null): readonly 
       if (!cell) return [];
       const { version, amount: earlier } = was.get(name) ?? { version: 0, amount: 0n };
       // Counts that cancel each other out are reported too.
-      const isCounted = after.cells.has(dotKey(cell.dot)) && hasCountAfter(cell.content, version);
+      const seenVersion = repeatedStockIn(cell, stock) === null ? version : Math.max(version, 1);
+      const isCounted = after.cells.has(dotKey(cell.dot)) && hasCountAfter(cell.content, seenVersion);
       return isCounted || amount !== earlier ? [{ cell, isCounted }] : [];
     });
     const amount = amountOf(stock, is);
@@ -102,9 +103,19 @@ function newestStates(stock: RemovedStock, cells: readonly ShareCell[]): States 
     if (merging.some((into) => isMergedInto(name, into))) return;
     if (state.version >= (states.get(dotKey(name))?.version ?? 0)) states.set(dotKey(name), state);
   };
-  for (const cell of cells) for (const { name, ...state } of amountIn(cell)) note(name, { ...state, cell });
+  for (const cell of cells) {
+    const initial = repeatedStockIn(cell, stock);
+    for (const { name, version, amount } of amountIn(cell, initial === null ? cells : [cell]))
+      note(name, { version, amount: amount - (initial ?? 0n), cell });
+  }
   for (const { name, ...state } of stock.shares) note(name, state);
   return states;
+}
+
+/** The initial stock of a duplicate of the counter's creation that the remover had not seen; null for other shares. */
+function repeatedStockIn({ dot, content }: ShareCell, { shares }: RemovedStock): bigint | null {
+  if (!content.unopened || shares.length === 0) return null;
+  return shares.some(({ name }) => dotKey(name) === dotKey(content.name ?? dot)) ? null : content.unopened.value;
 }
 
 /** Zero as long as no share is known: the delete has arrived before its counter. */

@@ -113,6 +113,7 @@ export interface ResponseNames {
   "POST /cluster/security/finalize": "security.security";
   "POST /cluster/security/rotate": "security.security";
   "POST /cluster/snapshot": "consensus.snapshot";
+  "POST /cluster/stock/reclaim": "cluster.reclaimedStock";
   "POST /cluster/sync": "cluster.sync";
   "POST /cluster/tokens": "config.joinTokenMade";
   "POST /cluster/upgrade/finalize": "cluster.finalized";

@@ -16,6 +16,7 @@ import {
 import { withTraces, writerOf } from "../../core/conflicts/field-provenance.ts";
 import { hasFeature } from "../../core/kernel/features.ts";
 import { dotsOfSeenShares } from "../escrow/moved-shares.ts";
+import { opsWithOpening } from "../escrow/new-stock.ts";
 import { alikeOf } from "../idempotency/deduplication.ts";
 import { sparingNewer } from "../idempotency/late-retry.ts";
 import { digestOfValues } from "../idempotency/value-digest.ts";
@@ -93,7 +94,10 @@ function planOf(
   wish: LifeWish,
 ): Plan {
   const { owners, policies, expiryFilter } = batch.context;
-  const ops = countingFor(row, request.ops, mayCountFor, (dot) => hasAllHeard(place.partition, dot));
+  const isUncommitted = (dot: Dot): boolean =>
+    dot.actor === actor && !batch.context.partitions[place.partition]?.state.vector.covers(dot);
+  const given = opsWithOpening(request, owners, () => expiryFilter.show(row, wish.nowMs).row, isUncommitted);
+  const ops = countingFor(row, given, mayCountFor, (dot) => hasAllHeard(place.partition, dot));
   const seen = request.seen === "blind" ? "blind" : dotsOf(expiryFilter.show(row, wish.nowMs).row, request.seen);
   if (seen !== "blind" && request.seenCounts)
     seen.push(...dotsOfSeenShares(expiryFilter.show(row, wish.nowMs).row, request.seenCounts));
