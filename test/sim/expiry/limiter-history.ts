@@ -1,0 +1,108 @@
+// Judges what the clients of one rate limiter's key saw. Each increment has a bit of its own as its amount, so a count
+// says exactly which increments it includes. All times are those of the simulation, and not of a node's clock.
+
+export interface Step {
+  readonly node: string;
+  /** When the client sent the request. */
+  readonly atMs: number;
+  /** The increments that the key counted afterwards, by the numbers of their bits. */
+  readonly counted: readonly number[];
+  /** The number of the increment that this step made. */
+  readonly increment?: number;
+  /** True if this step set the TTL to one window. */
+  readonly setsTtl?: boolean;
+}
+
+/** A time in which a node exchanged nothing with the others, because it was cut off or down. */
+export interface Outage {
+  readonly node: string;
+  readonly fromMs: number;
+  readonly untilMs: number;
+}
+
+export interface Timing {
+  readonly windowMs: number;
+  /** The most by which two clocks differ, plus the time that a request takes. */
+  readonly slackMs: number;
+  /** The longest time that a write takes to reach another node over a healthy network. */
+  readonly delayMs: number;
+  /** The longest time that nodes take to catch up after an outage. */
+  readonly recoveryMs: number;
+}
+
+/** Begins with an increment of an absent key. */
+interface Window {
+  readonly first: Step;
+  readonly ttls: Step[];
+  /** True for the increments that a node accepted after the end of a TTL that it had not received. */
+  readonly isEndless?: boolean;
+}
+
+export interface Judgement {
+  readonly windows: number;
+  /** True if the key has the one history in which it may stay: see `hasMissedTtl`. */
+  readonly hasMissedTtl: boolean;
+  readonly violation: string | null;
+}
+
+/**
+ * True if an outage kept the window's only TTL from this step's node: it began after the window's first increment was
+ * sent and before the TTL could arrive, and it lasted until this step.
+ */
+function hasMissedTtl({ first, ttls }: Window, step: Step, outages: readonly Outage[], timing: Timing): boolean {
+  const isKeptAway = (ttl: Step): boolean =>
+    ttl !== first &&
+    ttl.node !== step.node &&
+    outages.some(
+      ({ node, fromMs, untilMs }) =>
+        (node === ttl.node || node === step.node) &&
+        fromMs > first.atMs &&
+        fromMs <= ttl.atMs + timing.delayMs &&
+        untilMs + timing.recoveryMs >= step.atMs,
+    );
+  return ttls.every(isKeptAway);
+}
+
+/** @param steps in the order of their times; the last ones are reads after all windows have ended */
+export function judgeLimiter(steps: readonly Step[], outages: readonly Outage[], timing: Timing): Judgement {
+  const { windowMs, slackMs } = timing;
+  /** An increment belongs to all windows that its node counted. It may count until the last of them ends. */
+  const increments = new Map<number, { readonly step: Step; windows: ReadonlySet<Window> }>();
+  const windowsOf = (n: number): Window[] => [...(increments.get(n)?.windows ?? [])];
+  const endOf = ({ ttls, isEndless }: Window): number =>
+    isEndless || ttls.length === 0 ? Number.POSITIVE_INFINITY : Math.max(...ttls.map(({ atMs }) => atMs)) + windowMs;
+  const judgement = { windows: 0, hasMissedTtl: false };
+
+  for (const step of steps) {
+    const { node, atMs, counted, increment } = step;
+    const wrong = (what: string): Judgement => ({ ...judgement, violation: `at ${Math.round(atMs)}, ${node} ${what}` });
+    const earlier = counted.filter((n) => n !== increment);
+    const isMissed = (window: Window): boolean => hasMissedTtl(window, step, outages, timing);
+
+    const overdue = earlier.find((n) => windowsOf(n).every((w) => endOf(w) + slackMs < atMs && !isMissed(w)));
+    if (overdue !== undefined) return wrong(`counts increment ${overdue}, whose window has ended`);
+    const isRunning = ({ first }: Window): boolean => atMs < first.atMs + windowMs - slackMs;
+    for (const [n, made] of increments)
+      if (made.step.node === node && !counted.includes(n) && windowsOf(n).every(isRunning))
+        return wrong(`has lost its increment ${n} before the window's end`);
+
+    const windows = new Set(earlier.flatMap(windowsOf));
+    if (increment !== undefined) {
+      if (!counted.includes(increment)) return wrong(`doesn't count its new increment ${increment}`);
+      if ([...windows].some((window) => endOf(window) - slackMs < atMs && isMissed(window))) {
+        windows.add({ first: step, ttls: [], isEndless: true });
+        judgement.hasMissedTtl = true;
+      }
+      if (windows.size === 0) {
+        windows.add({ first: step, ttls: [] });
+        judgement.windows += 1;
+      }
+      increments.set(increment, { step, windows });
+      // A node stores one sum of its own increments, so they expire together.
+      for (const made of earlier.flatMap((n) => increments.get(n) ?? []))
+        if (made.step.node === node) made.windows = windows;
+    }
+    if (step.setsTtl) for (const { ttls } of windows) ttls.push(step);
+  }
+  return { ...judgement, violation: null };
+}

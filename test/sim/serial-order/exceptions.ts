@@ -1,0 +1,48 @@
+import type { Trial } from "./trials.ts";
+
+// The concurrent operations that may end otherwise than all their serial orders do.
+
+/** A trial whose concurrent result differs from that of the serial orders. */
+interface Difference extends Trial {
+  readonly result: string;
+  readonly expected: string;
+  readonly serialRefusals: readonly string[];
+}
+
+export interface Exception {
+  readonly name: string;
+  readonly reason: string;
+  /** A pair that needs the exception. It is tried in every run, so that an obsolete exception fails the test. */
+  readonly example: string;
+  excuses(difference: Difference): boolean;
+}
+
+export const EXCEPTIONS_MAX = 5;
+
+const withoutTtl = (result: string): string => result.replace(/ for \d+ h$/, "");
+
+export const EXCEPTIONS: readonly Exception[] = [
+  {
+    name: "conditions",
+    reason: "Each node checks a condition against its own data, so it can hold at both nodes, or at neither.",
+    example: "absent register: SET K a ‖ SET K c NX",
+    excuses: ({ operations }) => operations.some(({ isConditional }) => isConditional),
+  },
+  {
+    name: "two types",
+    reason:
+      "One node refuses an operation after a write has changed the record's type. A node that lacks that write has " +
+      "confirmed the operation, so both are kept.",
+    example: "counter: increment 1 ‖ SET K 100",
+    excuses: ({ serialRefusals }) =>
+      serialRefusals.some((refusal) => /wrong-type|WRONGTYPE|unsupported-type/.test(refusal) && !/bounds/.test(refusal)),
+  },
+  {
+    name: "the TTLs of concurrent creations",
+    reason:
+      "Each creation keeps its own TTL. A node can't tell a concurrent creation from a recreation after a delete or " +
+      "an expiry, which must not inherit a TTL.",
+    example: "absent counter: increment 1 ‖ increment 1?ttl=2h",
+    excuses: ({ start, result, expected }) => start.writes.length === 0 && withoutTtl(result) === withoutTtl(expected),
+  },
+];

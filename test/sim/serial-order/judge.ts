@@ -1,0 +1,81 @@
+import type { Rng } from "../../../src/core/kernel/rng.ts";
+import { pick } from "../workload.ts";
+import { EXCEPTIONS } from "./exceptions.ts";
+import { OPERATIONS, type Operation, STARTS, type Start } from "./operations.ts";
+import { concurrently, inOrder, type Trial } from "./trials.ts";
+
+// Chooses pairs and triples of operations, and compares their concurrent results with those of one node.
+
+/** For each starting record, the operations that one node accepts on it. */
+export type Choices = ReadonlyMap<Start, readonly Operation[]>;
+
+export async function acceptedOperations(): Promise<Choices> {
+  const trials = STARTS.flatMap((start) =>
+    OPERATIONS.filter(({ kinds }) => kinds.includes(start.kind)).map((one) => ({ start, operations: [one] })),
+  );
+  const outcomes = await inOrder(trials);
+  const accepted = trials.filter((_, at) => outcomes[at]?.refusals.length === 0);
+  return new Map(
+    STARTS.map((start) => [start, accepted.flatMap((trial) => (trial.start === start ? trial.operations : []))]),
+  );
+}
+
+/** Each unordered pair, also of an operation with itself. */
+export function allPairs(choices: Choices): Trial[] {
+  return [...choices].flatMap(([start, all]) =>
+    all.flatMap((a, at) => all.slice(at).map((b) => ({ start, operations: [a, b] }))),
+  );
+}
+
+export function someTriples(choices: Choices, count: number, rng: Rng): Trial[] {
+  return Array.from({ length: count }, () => {
+    const [start, all] = pick([...choices], rng);
+    return { start, operations: [pick(all, rng), pick(all, rng), pick(all, rng)] };
+  });
+}
+
+function ordersOf<T>(items: readonly T[]): T[][] {
+  if (items.length < 2) return [[...items]];
+  return items.flatMap((first, at) => ordersOf(items.toSpliced(at, 1)).map((rest) => [first, ...rest]));
+}
+
+export function nameOf({ start, operations, isLastLate }: Trial): string {
+  return `${start.name}: ${operations.map(({ name }) => name).join(" ‖ ")}${isLastLate ? ", sent after the heal" : ""}`;
+}
+
+export interface Verdict {
+  /** The number of concurrent results that were compared with a serial one. */
+  readonly compared: number;
+  readonly wrong: readonly string[];
+  /** The names of the exceptions that excused a result. */
+  readonly excusedBy: ReadonlySet<string>;
+}
+
+/** @param arrange chooses among the orders in which the operations can happen by the clock */
+export async function judge(trials: readonly Trial[], seed: number, arrange: (all: Trial[]) => Trial[]): Promise<Verdict> {
+  const orders = trials.map(({ start, operations }) => ordersOf(operations).map((order) => ({ start, operations: order })));
+  const serial = await inOrder(orders.flat());
+  let next = 0;
+  const promised = orders.flatMap((all) => {
+    const inOrders = all.flatMap(() => serial[next++] ?? []);
+    const [expected = "", ...others] = inOrders.map(({ result }) => result);
+    const serialRefusals = inOrders.flatMap(({ refusals }) => refusals);
+    if (others.some((result) => result !== expected)) return [];
+    const late = all.filter(({ operations }) => operations.at(-1)?.canWait).map((one) => ({ ...one, isLastLate: true }));
+    return arrange([...all, ...late]).map((trial) => ({ ...trial, expected, serialRefusals }));
+  });
+
+  const outcomes = await concurrently(promised, seed);
+  const verdict = { compared: 0, wrong: [] as string[], excusedBy: new Set<string>() };
+  for (const [at, trial] of promised.entries()) {
+    const { result = "", refusals = [] } = outcomes[at] ?? {};
+    // A late operation meets a record that has changed, so its node may refuse it. Its author is told.
+    if (trial.isLastLate && refusals.length > 0) continue;
+    verdict.compared += 1;
+    if (result === trial.expected) continue;
+    const exception = EXCEPTIONS.find(({ excuses }) => excuses({ ...trial, result }));
+    if (exception) verdict.excusedBy.add(exception.name);
+    else verdict.wrong.push([`${nameOf(trial)} gives ${result}; in order: ${trial.expected}`, ...refusals].join("; "));
+  }
+  return verdict;
+}

@@ -1,0 +1,55 @@
+import { beforeAll, expect, it } from "vitest";
+import { KEY_COMMANDS } from "../../../src/api/redis/key-commands/table.ts";
+import { seededRng } from "../../../src/core/kernel/rng.ts";
+import { IS_FULL_RUN, seedsFor } from "../../seed.ts";
+import { pick } from "../workload.ts";
+import { EXCEPTIONS, EXCEPTIONS_MAX } from "./exceptions.ts";
+import { acceptedOperations, allPairs, type Choices, judge, nameOf, someTriples } from "./judge.ts";
+import { OPERATIONS, REDIS_COMMANDS } from "./operations.ts";
+import type { Trial } from "./trials.ts";
+
+// If all orders of some operations give the same result at one node, the operations give that result when they are
+// concurrent. See docs/internals/testing.md, Serial order.
+
+/** Otherwise the test tries all pairs of main examples and a sample of the others, each in one arrangement. */
+const TRIES_ALL_PAIRS = IS_FULL_RUN || process.env.SERIAL_PAIRS === "all";
+const SAMPLED_PAIRS = 1_200;
+const TRIPLES_PER_SEED = 150;
+
+let choices: Choices;
+beforeAll(async () => {
+  choices = await acceptedOperations();
+});
+
+it("each Redis command that writes has an example", () => {
+  const writing = [...KEY_COMMANDS].filter(([, { isWrite }]) => isWrite).map(([name]) => name);
+  expect(Object.keys(REDIS_COMMANDS).sort()).toEqual(writing.sort());
+});
+
+it("each example is accepted on some record", () => {
+  const accepted = new Set([...choices.values()].flat());
+  expect(OPERATIONS.filter((one) => !accepted.has(one)).map(({ name }) => name)).toEqual([]);
+});
+
+it.each(seedsFor("serial pairs", { gate: 1, all: 1 }))("concurrent pairs end as in order: seed %i", async (seed) => {
+  const rng = seededRng(seed);
+  const all = allPairs(choices);
+  const isMain = ({ operations }: Trial): boolean => operations.every(({ isVariant }) => !isVariant);
+  const isExample = (pair: Trial): boolean => EXCEPTIONS.some(({ example }) => example === nameOf(pair));
+  const pairs = all.filter((pair) => TRIES_ALL_PAIRS || isMain(pair) || isExample(pair) || rng.below(all.length) < SAMPLED_PAIRS);
+  const { compared, wrong, excusedBy } = await judge(pairs, seed, (ways) => (TRIES_ALL_PAIRS || ways.some(isExample) ? ways : [pick(ways, rng)]));
+  if (wrong.length > 0) console.log(wrong.join("\n"));
+  expect(wrong.length, `wrong results among ${compared}, of ${pairs.length} pairs`).toBe(0);
+  expect(EXCEPTIONS.length).toBeLessThanOrEqual(EXCEPTIONS_MAX);
+  expect([...excusedBy].sort()).toEqual(EXCEPTIONS.map(({ name }) => name).sort());
+});
+
+it.each(seedsFor("serial triples", { gate: 1, all: 4, campaign: process.env.SERIAL_TRIPLES_SEEDS }))(
+  "concurrent triples end as in order: seed %i",
+  async (seed) => {
+    const rng = seededRng(seed);
+    const { compared, wrong } = await judge(someTriples(choices, TRIPLES_PER_SEED, rng), seed, (ways) => [pick(ways, rng)]);
+    expect(wrong).toEqual([]);
+    expect(compared).toBeGreaterThan(0);
+  },
+);
