@@ -1,147 +1,120 @@
-import type { ActorId } from "../src/core/kernel/ids.ts";
-import type { ExpiryContent } from "./content.ts";
-import { compareSeen } from "./content.ts";
-import type { Dot, DotKey } from "./dot.ts";
-import { dotKey } from "./dot.ts";
-import type { Add } from "./entry.ts";
-import { MAX_DEPTH } from "./path.ts";
-import type { Cell, DuplicatedValue, Row } from "./row.ts";
-import { filterRow, hasKind } from "./row.ts";
+import type { Summarizer } from "./blocks.ts";
+import { type Dot, dotKey } from "./dot.ts";
+import { type DotLife, endsByDots, lifeByDots, valuesByDots } from "./legacy/dot-expiry.ts";
+import { isValue, lifetimeIdsOf, writtenMsOf } from "./lifetime.ts";
+import { NEVER, type Phase } from "./phases.ts";
+import { type Cell, EMPTY_ROW, filterRow, findCells, hasKind, largeCells, type Row, withoutCells } from "./row.ts";
+import { isTtlChange, lastEndOf, type TtlChange, ValueExpiries } from "./value-expiries.ts";
 
-// TTLs as a CRDT. A record's expiry ("end" in identifiers) is a cell of its row like any other: one dot, which a later
-// write replaces. It is a delayed removal, and covers only the values that its writer had seen or wrote, so concurrent
-// values stay. If there are concurrent expiries, the latest applies to all values that any of them covers. Operations
-// need that: an increment or an edit replaces the dot that a concurrent write has extended, and carries its content on.
-// A register at the key itself doesn't depend on its siblings, so it expires with the latest of the expiries that cover
-// it.
+// TTLs: when the values of a record expire.
 //
-// An expired record may be written again before its old values can be removed. The old values then stay, hidden by
-// their own expiry, and the write puts them in an expired set. An expiry doesn't apply to the values in the expired set
-// right after it. Nor does it extend old values because another expiry covers them together with new values: old and
-// new values each expire at their own time. An expired set is stored as an expiry with a path. Members that don't know
-// expired sets read it as a past expiry, and show the old values for as long as the new values.
+// One node may set a TTL while another node increments the counter. In either order, one server would let the whole
+// record expire. So a TTL can't name the values that its writer saw. It names the record's *lifetime*:
+//
+// 1. A write to an absent record begins a lifetime, and so does a write of the whole record, such as a PUT. An operation
+//    joins the lifetimes of the values that it finds. There are several only if the record was created concurrently.
+//    Each value stores its lifetimes, each with the expiry that the value's writer gave or saw.
+// 2. A *change* of the TTL is a cell that names lifetimes. It applies to all their values that were written before its
+//    end, whether its writer saw them or not. Of concurrent changes, the one that ends last applies. A value without a
+//    change has its stored expiry. A value with several lifetimes expires when the last of them ends.
+// 3. A change replaces the changes that are still running. It removes the expired values of its lifetimes, which it
+//    would otherwise bring back.
+// 4. Resolutions, moves and undos keep a value's lifetimes and its expiry.
+//
+// For example, A and B have a counter of 5 without a TTL, in lifetime L, and can't reach each other:
+//
+//   at A                                at B                              after the sync
+//   at 0 s, a TTL of 60 s names L       at 10 s, +1 joins L               6 until 60 s, then absent
+//   at 0 s, a TTL of 60 s names L       at 0 s, a TTL of 90 s names L     5 until 90 s, then absent
+//   at 0 s, a TTL of 60 s names L       at 10 s, a PUT begins M           the PUT's value stays
+//   at 0 s, a TTL of 60 s names L       at 70 s, +1 joins L               B's sum stays, without a TTL
+//
+// In the last row, B has confirmed the increment after the end, and no confirmed write expires before it was made.
+//
+// Invariants: a TTL applies to concurrent operations as it does in either serial order (I16). Only a reader's clock
+// hides a value: this file reads no clock, and removes nothing (I15).
+//
+// lifetime.ts stores rule 1, value-expiries.ts applies rule 2, and ttl-write.ts plans rules 1 and 3. Earlier feature
+// levels stored expiry cells that cover dots (legacy/dot-expiry.ts). Such a cell counts as its values' stored expiry.
 
-/** The lifetime of a row that has an expiry. Code that shows, counts or plans values uses one of these rows, which
- *  contain no expiries. */
-export interface Life {
-  readonly values: Row;
-  /** The latest expiry in ms of wall-clock time. Null: the record never expires, because a later write said so. */
-  readonly endMs: number | null;
-  /** The values that outlast all expiries, because no writer of an expiry had seen them. */
-  readonly lasting: Row;
-  /** The visible values of the record, phase after phase. */
-  readonly phases: readonly Phase[];
-  /** When a value expires; Infinity means never. */
-  readonly untilMs: (dot: Dot) => number;
-  readonly ends: readonly End[];
-  /** The expired sets. `starlingdb/crdt` exports the field under this name. */
-  readonly marks: readonly ExpiredSet[];
+/** What is known of the expiry of a row's values. */
+export interface Life extends DotLife {
+  readonly expiries: ValueExpiries;
+  readonly changes: readonly TtlChange[];
+  /** What the expiry cells of earlier feature levels say; null if the row has none. */
+  readonly byDots: DotLife | null;
 }
 
-export interface Phase {
-  /** Milliseconds of wall-clock time; Infinity for the last phase. */
-  readonly untilMs: number;
-  readonly row: Row;
-}
+const isTimed = (cell: Cell): boolean => cell.stamp.expiries !== undefined || isTtlChange(cell);
+const hasTimed: Summarizer<Cell, boolean> = (cells) => cells.some(isTimed);
 
-export interface End {
-  readonly dot: Dot;
-  /** Milliseconds of wall-clock time. Infinity: the values never expire, even if a concurrent write sets an expiry. */
-  readonly atMs: number;
-  readonly mark: ExpiredSet | undefined;
-  readonly covers: (dot: Dot) => boolean;
-}
-
-/** The values that had already expired when a write added new values. */
-export interface ExpiredSet {
-  readonly dots: readonly Dot[];
-  /** When the set was written, the time was certainly this or later. */
-  readonly sureMs: number;
-  readonly has: (dot: Dot) => boolean;
-}
-
-type EndCell = Cell & { readonly content: ExpiryContent };
-
-function isEnd(cell: Cell | undefined): cell is EndCell {
-  return cell?.content.kind === "expiry";
-}
-
-/** Nearly all rows have no expiry, and most of the others have no expired set. This scan is cheap compared with other
- *  work on a row. */
-function hasExpiredSet(row: Row): boolean {
-  for (const cell of row.cells.values()) if (isEnd(cell) && cell.path.length > 0) return true;
+/** True if the row has an expiry that needs the feature `lifetimes`. */
+export function expiresByLifetime(row: Pick<Row, "cells">): boolean {
+  const large = largeCells(row);
+  if (large) return large.each(hasTimed).includes(true);
+  for (const cell of row.cells.values()) if (isTimed(cell)) return true;
   return false;
 }
 
-function endsByItself({ path, content }: Cell): boolean {
-  return path.length === 0 && content.kind === "register";
+/** False if nothing in the row depends on the time. That is true of most rows. */
+export function mayExpire(row: Pick<Row, "cells">): boolean {
+  if (largeCells(row)) return expiresByLifetime(row) || hasKind(row, "expiry");
+  for (const { stamp, content } of row.cells.values()) if (stamp.expiries || content.kind === "expiry") return true;
+  return false;
 }
 
-/** May the values of this row expire at different times? */
-function endsInParts(row: Row): boolean {
-  let ends = 0;
-  let registers = 0;
-  for (const cell of row.cells.values()) {
-    if (isEnd(cell) && cell.path.length > 0) return true;
-    if (isEnd(cell)) ends++;
-    else if (endsByItself(cell)) registers++;
-  }
-  return ends > 1 && registers > 0;
-}
-
-/** Returns null if no value in the row has an expiry. */
+/** Returns null if nothing in the row depends on the time. */
 export function lifeOf(row: Row): Life | null {
-  if (!hasKind(row, "expiry")) return null;
-  const { ends, marks: expiredSets } = endsIn(row);
-  const values = filterRow(row, (cell) => !isEnd(cell) && cell.content.kind !== "tombstone");
-  const lastMs = ends.length === 0 ? NEVER : Math.max(...ends.map(({ atMs }) => atMs));
-  const lasting = filterRow(values, ({ dot }) => !ends.some(({ covers }) => covers(dot)));
-  const all = { values, endMs: lastMs === NEVER ? null : lastMs, lasting, ends, marks: expiredSets };
-  if (expiredSets.length > 0 || (ends.length > 1 && endsInParts(row)))
-    return { ...all, ...timesOf(values, ends, row.copies?.values) };
-  const untilMs = (dot: Dot): number => (ends.some(({ covers }) => covers(dot)) ? lastMs : NEVER);
-  if (lastMs === NEVER || lasting.cells.size === values.cells.size)
-    return { ...all, untilMs, phases: [{ untilMs: NEVER, row: values }] };
-  const phases = [
-    { untilMs: lastMs, row: values },
-    { untilMs: NEVER, row: lasting },
-  ];
-  return { ...all, untilMs, phases };
+  if (!mayExpire(row)) return null;
+  const changes = findCells(row, "expiry").filter(isTtlChange);
+  const others = withoutCells(row, changes);
+  const byDots = lifeByDots(others);
+  const expiries = new ValueExpiries(row, changes, byDots?.untilMs);
+  if (byDots && !expiresByLifetime(row)) return { ...byDots, expiries, changes, byDots };
+  const values = byDots?.values ?? withoutCells(others, findCells(others, "tombstone"));
+  const phases = phasesOf(values, expiries);
+  const lasting = phases.at(-1)?.row ?? values;
+  const untilMs = (dot: Dot): number => {
+    const value = values.cells.get(dotKey(dot));
+    return value ? expiries.endOf(value) : NEVER;
+  };
+  const endMs = phases.at(-2)?.untilMs ?? null;
+  const { ends = [], marks = [] } = byDots ?? {};
+  return { values, phases, untilMs, endMs, lasting, ends, marks, expiries, changes, byDots };
 }
 
-/** The phase of the record at a time, with its visible values. */
-export function phaseAt({ phases, values }: Life, nowMs: number): Phase {
-  return phases.find(({ untilMs }) => untilMs > nowMs) ?? { untilMs: Number.POSITIVE_INFINITY, row: values };
+function phasesOf(values: Row, expiries: ValueExpiries): Phase[] {
+  const times = inOrder(expiries.lifetimesOfAll(values).map(lastEndOf));
+  const phases = times.map((untilMs, at) => ({
+    untilMs,
+    row: at === 0 ? values : filterRow(values, (value) => expiries.endOf(value) >= untilMs),
+  }));
+  return times.at(-1) === NEVER ? phases : [...phases, { untilMs: NEVER, row: EMPTY_ROW }];
 }
 
-const NO_ENDS: readonly number[] = [];
-const NEVER = Number.POSITIVE_INFINITY;
+function inOrder(times: readonly number[]): number[] {
+  return [...new Set(times)].sort((a, b) => (a < b ? -1 : 1));
+}
 
-/** The times at which something in the row expires, earliest first. These include expiries and expired sets that no
- *  longer apply to any value, which concurrent writes leave behind. */
+/** True if the change applies to this value in one of the value's lifetimes. */
+export function appliesTo({ content: { scope } }: TtlChange, value: Cell): boolean {
+  return writtenMsOf(value) < scope.writtenBeforeMs && lifetimeIdsOf(value).some((id) => scope.lifetimes.includes(id));
+}
+
+/** A change that applies to no value waits for concurrent operations. It can go once this node has all that any owner
+ *  wrote up to this time (wall ms). */
+export function neededUntilMs(change: TtlChange): number {
+  return change.content.atMs ?? change.stamp.hlc.ms;
+}
+
+/** The times at which something in the row expires, earliest first. These include cells that no longer apply to any
+ *  value, which concurrent writes leave behind. */
 export function endsOf(row: Row): readonly number[] {
-  if (!hasKind(row, "expiry")) return NO_ENDS;
-  if (!endsInParts(row)) return lastEndOf(row);
-  const lifetime = lifeOf(row);
-  if (!lifetime) return NO_ENDS;
-  const { values, phases, ends, marks: expiredSets } = lifetime;
-  const dots = [...values.cells.values()].map(({ dot }) => dot);
-  const idle = [
-    ...ends.filter(({ covers }) => !dots.some(covers)).map(({ atMs }) => atMs),
-    ...expiredSets.filter((expiredSet) => !dots.some(expiredSet.has)).map(({ sureMs }) => sureMs),
-  ];
-  const times = new Set([...phases.map(({ untilMs }) => untilMs), ...idle].filter(Number.isFinite));
-  return [...times].sort((a, b) => a - b);
-}
-
-function lastEndOf({ cells }: Row): readonly number[] {
-  let lastMs: number | null = null;
-  for (const { content } of cells.values()) {
-    if (content.kind !== "expiry") continue;
-    if (content.atMs === null) return NO_ENDS;
-    lastMs = Math.max(content.atMs, lastMs ?? 0);
-  }
-  return lastMs === null ? NO_ENDS : [lastMs];
+  const life = expiresByLifetime(row) ? lifeOf(row) : null;
+  if (!life) return endsByDots(row);
+  const values = life.changes.length > 0 ? [...life.values.cells.values()] : [];
+  const idle = life.changes.filter((change) => !values.some((value) => appliesTo(change, value)));
+  return inOrder([...life.phases.map(({ untilMs }) => untilMs), ...idle.map(neededUntilMs)]).filter(Number.isFinite);
 }
 
 /** The next time at which something in the row expires, or null if nothing does. */
@@ -149,132 +122,20 @@ export function firstEndOf(row: Row): number | null {
   return endsOf(row)[0] ?? null;
 }
 
-/** The row without its expiries, and without old values that had certainly expired when new values were written. No
- *  clock is read, so the result is the same on all nodes. */
+/** The row without its expiry cells, and without values that had certainly expired when others were written. */
 export function valuesOf(row: Row): Row {
   if (!hasKind(row, "expiry")) return row;
-  if (!hasExpiredSet(row)) return filterRow(row, (cell) => !isEnd(cell));
-  const lifetime = lifeOf(row);
-  if (!lifetime) return row;
-  const { values, marks: expiredSets, untilMs } = lifetime;
-  return filterRow(
-    values,
-    ({ dot }) => !expiredSets.some((expiredSet) => expiredSet.has(dot) && untilMs(dot) <= expiredSet.sureMs),
-  );
+  return valuesByDots(withoutCells(row, findCells(row, "expiry").filter(isTtlChange)));
 }
 
-function endsIn({ cells }: Row): Pick<Life, "ends" | "marks"> {
-  const expiredSets = new Map<DotKey, ExpiredSet>();
-  for (const [key, cell] of cells)
-    if (isEnd(cell) && cell.path.length === 1) expiredSets.set(key, expiredSetFrom(cells, cell));
-  const ends: End[] = [];
-  for (const cell of cells.values())
-    if (isEnd(cell) && cell.path.length === 0) ends.push(endFrom(cell, expiredSets.get(dotKey(after(cell.dot)))));
-  return { ends, marks: [...expiredSets.values()] };
-}
-
-function after({ actor, seq }: Dot): Dot {
-  return { actor, seq: seq + 1 };
-}
-
-/** A writer that had seen a dot had also seen all earlier dots of the same actor that are live or still to be
- *  removed. */
-function endFrom({ dot, content }: EndCell, expiredSet: ExpiredSet | undefined): End {
-  const seen = coverOf(content);
-  const isOwn = ({ actor, seq }: Dot): boolean => dot.actor === actor && seq < dot.seq && seq >= dot.seq - content.own;
-  const covers = (value: Dot): boolean => (seen(value) || isOwn(value)) && !expiredSet?.has(value);
-  return { dot, atMs: content.atMs ?? Number.POSITIVE_INFINITY, mark: expiredSet, covers };
-}
-
-function coverOf({ seen }: Pick<ExpiryContent, "seen">): (dot: Dot) => boolean {
-  const upTo = new Map(seen.map(({ actor, seq }) => [actor, seq]));
-  return ({ actor, seq }) => (upTo.get(actor) ?? 0) >= seq;
-}
-
-/** Builds one expired set from the consecutive cells that store it. */
-function expiredSetFrom(cells: Row["cells"], first: EndCell): ExpiredSet {
-  const parts: EndCell[] = [];
-  for (let next: Cell | undefined = first; isEnd(next) && next.path.length === parts.length + 1; ) {
-    parts.push(next);
-    next = cells.get(dotKey(after(next.dot)));
-  }
-  const covers = parts.map(({ content }) => coverOf(content));
-  const isInExpiredSet = (dot: Dot): boolean => covers.filter((isIn) => isIn(dot)).length % 2 === 1;
-  return { dots: parts.map(({ dot }) => dot), sureMs: first.content.atMs ?? 0, has: isInExpiredSet };
-}
-
-/** When each value expires. Two expiries are combined, unless the writer of one had put values that the other covers in
- *  its expired set. */
-function timesOf(
-  values: Row,
-  ends: readonly End[],
-  duplicated: readonly DuplicatedValue[] = [],
-): Pick<Life, "untilMs" | "phases"> {
-  const covering = new Map<DotKey, readonly End[]>();
-  const apart = new Map(ends.map((end) => [end, new Set<End>()]));
-  for (const [key, { dot }] of values.cells) {
-    const by = ends.filter(({ covers }) => covers(dot));
-    if (by.length > 0) covering.set(key, by);
-    for (const end of ends)
-      if (end.mark?.has(dot))
-        for (const other of by) {
-          apart.get(end)?.add(other);
-          apart.get(other)?.add(end);
-        }
-  }
-  const latest = new Map(
-    ends.map((end) => [end, Math.max(...ends.filter((other) => !apart.get(end)?.has(other)).map(({ atMs }) => atMs))]),
-  );
-  const until = new Map<DotKey, number>();
-  for (const [key, by] of covering) {
-    const isAlone = endsByItself(values.cells.get(key) as Cell);
-    until.set(key, Math.max(...by.map((end) => (isAlone ? end.atMs : (latest.get(end) ?? end.atMs)))));
-  }
-  // The removal of one duplicate would apply to all (I14), so the duplicates of a value expire together.
-  for (const { dots } of duplicated) {
-    const keys = dots.map(dotKey).filter((key) => until.has(key));
-    const lastMs = Math.max(...keys.map((key) => until.get(key) as number));
-    for (const key of keys) until.set(key, lastMs);
-  }
-  const times = [...new Set(until.values())].filter(Number.isFinite).sort((a, b) => a - b);
-  const phases = [...times, NEVER].map((toMs, i) => {
-    return {
-      untilMs: toMs,
-      row: i === 0 ? values : filterRow(values, ({ dot }) => (until.get(dotKey(dot)) ?? NEVER) >= toMs),
-    };
-  });
-  return { untilMs: (dot) => until.get(dotKey(dot)) ?? NEVER, phases };
-}
-
-/** Makes an expiry that covers these values, and `own` dots right before its own dot. */
-export function endCell(atMs: number | null, covers: readonly Dot[], own: number): Add {
-  return { path: [], content: { kind: "expiry", atMs, own, seen: seenOf(covers) } };
-}
-
-function seenOf(dots: readonly Dot[]): ExpiryContent["seen"] {
-  const seen = new Map<ActorId, number>();
-  for (const { actor, seq } of dots) seen.set(actor, Math.max(seq, seen.get(actor) ?? 0));
-  return [...seen].map(([actor, seq]) => ({ actor, seq })).sort(compareSeen);
-}
-
-/** The cells of an expired set that has the expired values, but not the values that stay. An expiry covers all earlier
- *  dots of an actor. So if an actor wrote both kinds alternately, each cell after the first takes some dots out of the
- *  expired set again, or puts them back. Dots that the last cell can't express are in no expired set. */
-export function expiredSetCells(expired: readonly Dot[], kept: readonly Dot[], sureMs: number): Add[] {
-  const sorted = [...expired.map((dot) => ({ dot, isOver: true })), ...kept.map((dot) => ({ dot, isOver: false }))];
-  sorted.sort((a, b) => b.dot.seq - a.dot.seq);
-  const parts: Dot[][] = [];
-  const depths = new Map<ActorId, number>();
-  for (const { dot, isOver } of sorted) {
-    const depth = depths.get(dot.actor) ?? 0;
-    if (isOver !== (depth % 2 === 0) || depth === MAX_DEPTH) continue;
-    const part = parts[depth] ?? [];
-    part.push(dot);
-    parts[depth] = part;
-    depths.set(dot.actor, depth + 1);
-  }
-  const atMs = Math.max(1, sureMs);
-  return parts.map((dots, i) => {
-    return { path: Array<string>(i + 1).fill(""), content: { kind: "expiry", atMs, own: 0, seen: seenOf(dots) } };
-  });
+/** The values that can be in conflict. A value that had expired when the newest value was written is not among them.
+ *  No clock is read, so the result is the same on all nodes. */
+export function coexistingValuesOf(row: Row): Row {
+  const values = valuesOf(row);
+  const life = expiresByLifetime(row) ? lifeOf(row) : null;
+  if (!life || life.phases.filter((phase) => phase.row.cells.size > 0).length < 2) return values;
+  let newestMs = 0;
+  for (const cell of values.cells.values())
+    if (isValue(cell) && !cell.stamp.suspect) newestMs = Math.max(newestMs, cell.stamp.hlc.ms);
+  return filterRow(values, (value) => life.expiries.endOf(value) > newestMs);
 }
