@@ -3,7 +3,8 @@
 
 export interface Step {
   readonly node: string;
-  /** When the client sent the request. */
+  readonly sentMs: number;
+  /** When the reply came. After a restart, that can take a while. */
   readonly atMs: number;
   /** The increments that the key counted afterwards, by the numbers of their bits. */
   readonly counted: readonly number[];
@@ -22,7 +23,7 @@ export interface Outage {
 
 export interface Timing {
   readonly windowMs: number;
-  /** The most by which two clocks differ, plus the time that a request takes. */
+  /** The most by which two clocks differ. */
   readonly slackMs: number;
   /** The longest time that a write takes to reach another node over a healthy network. */
   readonly delayMs: number;
@@ -56,14 +57,14 @@ function hasMissedTtl({ first, ttls }: Window, step: Step, outages: readonly Out
     outages.some(
       ({ node, fromMs, untilMs }) =>
         (node === ttl.node || node === step.node) &&
-        fromMs > first.atMs &&
+        fromMs > first.sentMs &&
         fromMs <= ttl.atMs + timing.delayMs &&
-        untilMs + timing.recoveryMs >= step.atMs,
+        untilMs + timing.recoveryMs >= step.sentMs,
     );
   return ttls.every(isKeptAway);
 }
 
-/** @param steps in the order of their times; the last ones are reads after all windows have ended */
+/** @param steps in the order of their replies; the last ones are reads after all windows have ended */
 export function judgeLimiter(steps: readonly Step[], outages: readonly Outage[], timing: Timing): Judgement {
   const { windowMs, slackMs } = timing;
   /** An increment belongs to all windows that its node counted. It may count until the last of them ends. */
@@ -74,14 +75,14 @@ export function judgeLimiter(steps: readonly Step[], outages: readonly Outage[],
   const judgement = { windows: 0, hasMissedTtl: false };
 
   for (const step of steps) {
-    const { node, atMs, counted, increment } = step;
+    const { node, sentMs, atMs, counted, increment } = step;
     const wrong = (what: string): Judgement => ({ ...judgement, violation: `at ${Math.round(atMs)}, ${node} ${what}` });
     const earlier = counted.filter((n) => n !== increment);
     const isMissed = (window: Window): boolean => hasMissedTtl(window, step, outages, timing);
 
-    const overdue = earlier.find((n) => windowsOf(n).every((w) => endOf(w) + slackMs < atMs && !isMissed(w)));
+    const overdue = earlier.find((n) => windowsOf(n).every((w) => endOf(w) + slackMs < sentMs && !isMissed(w)));
     if (overdue !== undefined) return wrong(`counts increment ${overdue}, whose window has ended`);
-    const isRunning = ({ first }: Window): boolean => atMs < first.atMs + windowMs - slackMs;
+    const isRunning = ({ first }: Window): boolean => atMs < first.sentMs + windowMs - slackMs;
     for (const [n, made] of increments)
       if (made.step.node === node && !counted.includes(n) && windowsOf(n).every(isRunning))
         return wrong(`has lost its increment ${n} before the window's end`);

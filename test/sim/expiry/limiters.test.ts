@@ -31,7 +31,7 @@ it("the checker lets a key stay only if an outage fell between an increment and 
     { node: "eu", atMs: 1_010, setsTtl: true, counted: [0] },
     { node: "us", atMs: 3_000, increment: 1, counted: [0, 1] },
     { node: "eu", atMs: 9_000, counted: [1] },
-  ];
+  ].map((step) => ({ ...step, sentMs: step.atMs }));
   const judged = (outage: Outage) => judgeLimiter(steps, [outage], timing);
   const outage = { node: "us", fromMs: 1_050, untilMs: 5_000 };
   expect(judged(outage)).toEqual({ windows: 1, hasMissedTtl: true, violation: null });

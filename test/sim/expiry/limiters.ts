@@ -10,7 +10,7 @@ import { judgeLimiter, type Outage, type Step, type Timing } from "./limiter-his
 // Rate limiters in three regions, through network partitions and restarts.
 
 const OFFSET_MS_MAX = 50;
-const TIMING: Timing = { windowMs: 1_000, slackMs: 2 * OFFSET_MS_MAX + 50, delayMs: 250, recoveryMs: 3_000 };
+const TIMING: Timing = { windowMs: 1_000, slackMs: 2 * OFFSET_MS_MAX + 5, delayMs: 250, recoveryMs: 3_000 };
 const TRAFFIC_MS = 6 * TIMING.windowMs;
 /** The sum of so many powers of two is a safe integer. */
 const INCREMENTS_MAX = 52;
@@ -60,8 +60,10 @@ class Traffic {
     const { kernel } = this.#c;
     const pauseMs = pick([900, 1_500, 3_000], this.#rng);
     for (;;) {
-      await kernel.sleep(this.#rng.below(pauseMs));
-      if (kernel.nowMs >= this.#untilMs || limiter.increments >= INCREMENTS_MAX) return;
+      const waitMs = this.#rng.below(pauseMs);
+      if (kernel.nowMs + waitMs >= this.#untilMs) return;
+      await kernel.sleep(waitMs);
+      if (limiter.increments >= INCREMENTS_MAX) return;
       if (this.#closed.has(node)) continue;
       this.#busy.push(node);
       await this.#count(node, limiter, limiter.increments++);
@@ -72,33 +74,33 @@ class Traffic {
   async #count(node: string, { key, style, steps }: Limiter, increment: number): Promise<void> {
     const [c, by] = [this.#c, 2 ** increment];
     if (style === "http") {
-      const atMs = c.kernel.nowMs;
+      const sentMs = c.kernel.nowMs;
       const path = `/v1/ops/redis/${key}?ttl=${TIMING.windowMs}ms`;
       const response = await sendJson(c, node, "POST", path, { ops: [{ op: "increment", by }] });
-      steps.push({ node, atMs, increment, setsTtl: true, counted: bitsOf(await response.text()) });
+      const counted = bitsOf(await response.text());
+      steps.push({ node, sentMs, atMs: c.kernel.nowMs, increment, setsTtl: true, counted });
       return;
     }
     const redis = this.#connections.get(`${node} ${key}`) ?? (await connect(c, node));
     this.#connections.set(`${node} ${key}`, redis);
     const sentMs = c.kernel.nowMs;
     const count = await redis.send(`INCRBY ${key} ${by}`);
-    steps.push({ node, atMs: sentMs, increment, counted: bitsOf(count) });
+    steps.push({ node, sentMs, atMs: c.kernel.nowMs, increment, counted: bitsOf(count) });
     if (count !== by) return;
     await c.kernel.sleep(this.#rng.below(20));
-    const atMs = c.kernel.nowMs;
+    const ttlSentMs = c.kernel.nowMs;
     const [, after] = await redis.pipeline(`PEXPIRE ${key} ${TIMING.windowMs}`, `GET ${key}`);
-    steps.push({ node, atMs, setsTtl: true, counted: bitsOf(after) });
+    steps.push({ node, sentMs: ttlSentMs, atMs: c.kernel.nowMs, setsTtl: true, counted: bitsOf(after) });
   }
 
   async faults(): Promise<void> {
     const [c, rng] = [this.#c, this.#rng];
-    for (;;) {
-      await c.kernel.sleep(rng.below(TRAFFIC_MS));
-      if (c.kernel.nowMs >= this.#untilMs) return;
+    for (let pauseMs = rng.below(TRAFFIC_MS); c.kernel.nowMs + pauseMs < this.#untilMs; ) {
+      await c.kernel.sleep(pauseMs);
       const node = pick(c.names, rng);
       const fromMs = await (rng.below(3) === 0 ? this.#restart(node) : this.#partition(node));
       this.outages.push({ node, fromMs, untilMs: c.kernel.nowMs });
-      await c.kernel.sleep(TIMING.recoveryMs);
+      pauseMs = TIMING.recoveryMs + rng.below(TIMING.windowMs);
     }
   }
 
@@ -150,10 +152,9 @@ export async function runLimiters(seed: number): Promise<LimiterCounts> {
     await c.kernel.sleep(TIMING.windowMs + 2 * TIMING.slackMs);
 
     for (const { key, steps } of limiters) {
-      steps.sort((a, b) => a.atMs - b.atMs);
       for (const node of c.names) {
         const atMs = c.kernel.nowMs;
-        steps.push({ node, atMs, counted: bitsOf(await c.getJsonIfAny(node, `/v1/kv/redis/${key}`)) });
+        steps.push({ node, sentMs: atMs, atMs, counted: bitsOf(await c.getJsonIfAny(node, `/v1/kv/redis/${key}`)) });
       }
       const { windows, hasMissedTtl, violation } = judgeLimiter(steps, traffic.outages, TIMING);
       const outages = traffic.outages.map((o) => `  ${o.node} is away from ${o.fromMs | 0} until ${o.untilMs | 0}`);

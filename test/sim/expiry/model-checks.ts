@@ -39,7 +39,7 @@ async function expectValues(w: World, key: Key, ends: ReadonlyMap<number, number
   const view = await w.read(pick(w.c.names, w.rng), key);
   w.check(String(view.ids) === String(ids), key.name, `the values are [${view.ids}], and not [${ids}]`);
   if (ids.length === 0) return;
-  const end = Math.max(...(key.type === "map" ? ids : [view.winner]).map((id) => ends.get(id) ?? 0));
+  const end = Math.max(...view.winners.map((id) => ends.get(id) ?? 0));
   w.check(view.end === end, key.name, `the reported expiry is ${w.label(view.end)}, and not ${w.label(end)}`);
 }
 
@@ -144,7 +144,7 @@ async function stepInIsolation(w: World, key: Key): Promise<void> {
     const response = await sendJson(w.c, node, "POST", `/v1/conflicts/${before.conflict}/resolve`, { take: "shown" });
     w.check(response.ok, key.name, `the resolution got ${await response.text()}`);
     const after = await w.read(node, key);
-    w.check(String(after.ids) === String(before.winner), key.name, "a resolution has left other values than the winner");
+    w.check(String(after.ids) === String(before.winners), key.name, "a resolution has left other values than the winner");
     w.check(after.end === before.end, key.name, "a resolution has changed the winner's expiry");
     return;
   }
@@ -155,13 +155,13 @@ async function stepInIsolation(w: World, key: Key): Promise<void> {
   if (write.kind === "put" || write.kind === "op") w.check(ids.includes(write.id), key.name, "a write doesn't show");
 }
 
-/** Without writes, values only disappear, and the record or its winner lasts exactly as long as was reported. */
+/** Without writes, values only disappear, and what a read returned lasts exactly as long as was reported. */
 function checkAgeing(w: World, key: Key, before: View, after: View): void {
   w.check(after.ids.every((id) => before.ids.includes(id)), key.name, "a value has come back without a write");
   if (before.ids.length === 0) return;
-  const stays = key.type === "map" ? after.ids.length > 0 : after.winner === before.winner;
+  const stays = before.winners.some((id) => after.ids.includes(id));
   w.check(stays === before.end >= w.now, key.name, `the reported expiry ${w.label(before.end)} was wrong`);
-  w.check(!stays || after.end === before.end, key.name, "the expiry has changed without a write");
+  w.check(String(after.winners) !== String(before.winners) || after.end === before.end, key.name, "the expiry has changed without a write");
 }
 
 /** Check 4. */

@@ -31,8 +31,8 @@ export interface Write {
 export interface View {
   /** The ids of all values, with the siblings, in ascending order. */
   readonly ids: readonly number[];
-  /** The id of a register's winner. */
-  readonly winner: number;
+  /** The ids of the values that the read returns: the winner of the register, or of each field. */
+  readonly winners: readonly number[];
   /** The tick of the reported expiry time. */
   readonly end: number;
   readonly conflict: string | null;
@@ -145,10 +145,10 @@ export class World {
   async read(node: string, { name }: Pick<Key, "name">): Promise<View> {
     type Body = { shown: unknown; siblings: unknown; expires?: string | null; conflict: string | null };
     const body = (await this.c.getJsonIfAny(node, `/v1/kv/b/${name}?view=record`)) as Body | null;
-    if (body === null) return { ids: [], winner: 0, end: NEVER, conflict: null };
+    if (body === null) return { ids: [], winners: [], end: NEVER, conflict: null };
     const ids = ascending(idsIn([body.shown, body.siblings]));
     const end = body.expires ? Math.floor(Date.parse(body.expires) / TICK_MS) : NEVER;
     this.note(name, `${node} shows [${ids}] until ${this.label(end)}`);
-    return { ids, winner: idsIn(body.shown)[0] ?? 0, end, conflict: body.conflict };
+    return { ids, winners: idsIn(body.shown), end, conflict: body.conflict };
   }
 }

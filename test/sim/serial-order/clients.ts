@@ -30,8 +30,9 @@ export interface Clients {
   http(method: string, path: string, body?: string, headers?: Record<string, string>): Promise<HttpReply>;
 }
 
-export async function clientsAt(cluster: SimCluster, node: string): Promise<Clients> {
-  const phone = new Phone({ cluster, bucket: BUCKET, nodes: [node], rng: seededRng(cluster.names.indexOf(node) + 1) });
+/** @param device a number that no other device of the cluster has */
+export async function clientsAt(cluster: SimCluster, node: string, device = 0): Promise<Clients> {
+  const phone = new Phone({ cluster, bucket: BUCKET, nodes: [node], rng: seededRng(device) });
   await phone.load();
   return {
     cluster,

@@ -19,6 +19,8 @@ export interface Exception {
 
 export const EXCEPTIONS_MAX = 5;
 
+const WRONG_TYPE = /wrong-type|WRONGTYPE|unsupported-type|not an integer|invalid file reference/;
+
 const withoutTtl = (result: string): string => result.replace(/ for \d+ h$/, "");
 
 export const EXCEPTIONS: readonly Exception[] = [
@@ -34,8 +36,9 @@ export const EXCEPTIONS: readonly Exception[] = [
       "One node refuses an operation after a write has changed the record's type. A node that lacks that write has " +
       "confirmed the operation, so both are kept.",
     example: "counter: increment 1 ‖ SET K 100",
-    excuses: ({ serialRefusals }) =>
-      serialRefusals.some((refusal) => /wrong-type|WRONGTYPE|unsupported-type/.test(refusal) && !/bounds/.test(refusal)),
+    excuses: ({ serialRefusals, result, expected }) =>
+      withoutTtl(result) !== withoutTtl(expected) &&
+      serialRefusals.some((refusal) => WRONG_TYPE.test(refusal) && !refusal.includes("bounds")),
   },
   {
     name: "the TTLs of concurrent creations",

@@ -75,7 +75,7 @@ export async function judge(trials: readonly Trial[], seed: number, arrange: (al
     if (result === trial.expected) continue;
     const exception = EXCEPTIONS.find(({ excuses }) => excuses({ ...trial, result }));
     if (exception) verdict.excusedBy.add(exception.name);
-    else verdict.wrong.push([`${nameOf(trial)} gives ${result}; in order: ${trial.expected}`, ...refusals].join("; "));
+    else verdict.wrong.push([`${nameOf(trial)} gives ${result}; in order: ${trial.expected}`, ...refusals, ...trial.serialRefusals.map((refusal) => `one order gets ${refusal}`)].join("; "));
   }
   return verdict;
 }

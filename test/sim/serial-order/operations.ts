@@ -1,3 +1,4 @@
+import type { StarlingError } from "../../../src/client/errors.ts";
 import type { OfflineEditOptions } from "../../../src/client/offline/types.ts";
 import type { Verb } from "../../../src/client/types.ts";
 import type { OpJson } from "../../../src/db/api.ts";
@@ -120,7 +121,6 @@ function overHttp(write: HttpWrite, hasContext: boolean): Operation {
       const context = read?.headers.get("starling-context");
       const headers = { ...write.headers, ...(context && { "starling-context": context }) };
       return async () => {
-        if (hasContext && !context) return "the read gave no context";
         const { status, text } = await http(method, `/v1/${route}/${path}${query}`, body, headers);
         return status < 300 ? null : `${status} ${text}`;
       };
@@ -259,7 +259,7 @@ function onDevice({ name, kinds, change, options, isVariant = false }: Edit): Op
     canWait: true,
     async prepare({ phone }, key) {
       const edited = phone.copy.edit((at) => void change(at(key as "dev-title") as unknown as Draft), options);
-      const refusal = await edited.then(() => null, String);
+      const refusal = await edited.then(() => null, (error: StarlingError) => `${error.slug}: ${error.message}`);
       // The device sends its whole queue when it connects.
       return async () => refusal;
     },

@@ -28,8 +28,9 @@ interface Running extends Trial {
 }
 
 const REQUESTS_AT_ONCE = 128;
-/** Within this time, the creator of hundreds of bounded counters has given each node its shares. */
-const SHARING_MS = 60_000;
+/** Nodes fetch their shares of only a few dozen new bounded counters at a time, and can't sell in a partition without. */
+const STOCKS_AT_ONCE = 32;
+const SHARING_MS = 500;
 
 async function forAll<T>(items: readonly T[], work: (item: T) => Promise<unknown>): Promise<void> {
   const rest = items.values();
@@ -48,12 +49,16 @@ async function begin(clients: Clients, trials: readonly Trial[]): Promise<Runnin
     key: `${uses(trial, "device") ? DEVICE_KEYS : "k"}${at}`,
     refusals: [],
   }));
-  await forAll(running, async ({ start, key }) => {
+  const create = async ({ start, key }: Running): Promise<void> => {
     for (const write of start.writes) {
       const refusal = await (await write.prepare(clients, key))();
       if (refusal !== null) throw new Error(`${start.name} can't be created: ${refusal}`);
     }
-  });
+  };
+  const isStock = ({ start }: Trial): boolean => start.kind === "stock" && start.writes.length > 0;
+  await forAll(running.filter((trial) => !isStock(trial)), create);
+  for (const stocks = running.filter(isStock); stocks.length > 0; await clients.cluster.kernel.sleep(SHARING_MS))
+    await forAll(stocks.splice(0, STOCKS_AT_ONCE), create);
   return running;
 }
 
@@ -111,12 +116,11 @@ export async function inOrder(trials: readonly Trial[]): Promise<Outcome[]> {
 export async function concurrently(trials: readonly Trial[], seed: number): Promise<Outcome[]> {
   let outcomes: Outcome[] = [];
   const run = async (c: SimCluster): Promise<void> => {
-    const sides = await Promise.all(c.names.map((node) => clientsAt(c, node)));
-    const lateSide = await clientsAt(c, c.names.at(-1) ?? "");
+    const sides = await Promise.all(c.names.map((node, at) => clientsAt(c, node, at)));
+    const lateSide = await clientsAt(c, c.names.at(-1) ?? "", sides.length);
     const [first = lateSide] = sides;
     const running = await begin(first, trials);
     await c.converged();
-    await c.kernel.sleep(SHARING_MS);
     for (const clients of [...sides, lateSide]) await syncDevice(clients);
 
     for (const region of c.regions) c.cutRegion(region);
