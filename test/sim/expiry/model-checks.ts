@@ -68,8 +68,11 @@ async function oneByOne(w: World, moves: boolean): Promise<Map<Key, Serial>> {
 function endsAfter(before: Serial, writes: readonly Write[]): Map<number, number> {
   const given = writes.flatMap(({ end }) => end ?? []);
   const shared = given.length > 0 ? Math.max(...given) : before.end;
-  const isRemoved = (field: string): boolean => writes.some((write) => write.kind === "delete" || (write.kind !== "ttl" && write.field === field));
-  const ends = new Map(Object.entries(before.fields).flatMap(([field, id]) => (isRemoved(field) ? [] : [[id, shared] as const])));
+  const isRemoved = (field: string): boolean =>
+    writes.some((write) => write.kind === "delete" || (write.kind !== "ttl" && write.field === field));
+  const ends = new Map(
+    Object.entries(before.fields).flatMap(([field, id]) => (isRemoved(field) ? [] : [[id, shared] as const])),
+  );
   for (const { kind, id, end } of writes)
     if (kind === "put" || kind === "op") ends.set(id, kind === "put" || before === ABSENT ? (end ?? NEVER) : shared);
   return ends;
@@ -83,10 +86,17 @@ async function allAtOnce(w: World, states: ReadonlyMap<Key, Serial>, moves: bool
   const expected = await forKeys(async (key) => {
     const before = asOf(states.get(key), w.now);
     // `ttl=none` changes nothing at a node that knows no TTL.
-    const effective = (write: Write): Write => (write.end === NEVER && before.end === NEVER ? { ...write, end: undefined } : write);
+    const effective = (write: Write): Write =>
+      write.end === NEVER && before.end === NEVER ? { ...write, end: undefined } : write;
     const writes = c.names.map((node) => ({ node, write: w.anyWrite(key, moves ? 4 : 1) }));
     await Promise.all(writes.map(({ node, write }) => w.write(node, key, write)));
-    return [key, endsAfter(before, writes.map(({ write }) => effective(write)))] as const;
+    return [
+      key,
+      endsAfter(
+        before,
+        writes.map(({ write }) => effective(write)),
+      ),
+    ] as const;
   });
   c.heal();
   w.note(null, "the network heals");
@@ -94,7 +104,10 @@ async function allAtOnce(w: World, states: ReadonlyMap<Key, Serial>, moves: bool
   if (moves) await w.move();
   // Each record is read now, and in the last tick and the tick after it of each of its values.
   const first = w.now + 1;
-  const ticksOf = (ends: ReadonlyMap<number, number>): number[] => [first, ...[...ends.values()].flatMap((end) => [end, end + 1])];
+  const ticksOf = (ends: ReadonlyMap<number, number>): number[] => [
+    first,
+    ...[...ends.values()].flatMap((end) => [end, end + 1]),
+  ];
   for (const tick of ascending(expected.flatMap(([, ends]) => ticksOf(ends))).filter((t) => t >= first && t < NEVER)) {
     await w.nextTick(tick);
     await Promise.all(expected.map(([key, ends]) => ticksOf(ends).includes(tick) && expectValues(w, key, ends)));
@@ -144,24 +157,40 @@ async function stepInIsolation(w: World, key: Key): Promise<void> {
     const response = await sendJson(w.c, node, "POST", `/v1/conflicts/${before.conflict}/resolve`, { take: "shown" });
     w.check(response.ok, key.name, `the resolution got ${await response.text()}`);
     const after = await w.read(node, key);
-    w.check(String(after.ids) === String(before.winners), key.name, "a resolution has left other values than the winner");
+    w.check(
+      String(after.ids) === String(before.winners),
+      key.name,
+      "a resolution has left other values than the winner",
+    );
     w.check(after.end === before.end, key.name, "a resolution has changed the winner's expiry");
     return;
   }
   const write = w.anyWrite(key);
   await w.write(node, key, write);
   const { ids } = await w.read(node, key);
-  w.check(ids.every((id) => id === write.id || before.ids.includes(id)), key.name, "a write has revived a value");
+  w.check(
+    ids.every((id) => id === write.id || before.ids.includes(id)),
+    key.name,
+    "a write has revived a value",
+  );
   if (write.kind === "put" || write.kind === "op") w.check(ids.includes(write.id), key.name, "a write doesn't show");
 }
 
 /** Without writes, values only disappear, and what a read returned lasts exactly as long as was reported. */
 function checkAgeing(w: World, key: Key, before: View, after: View): void {
-  w.check(after.ids.every((id) => before.ids.includes(id)), key.name, "a value has come back without a write");
+  w.check(
+    after.ids.every((id) => before.ids.includes(id)),
+    key.name,
+    "a value has come back without a write",
+  );
   if (before.ids.length === 0) return;
   const stays = before.winners.some((id) => after.ids.includes(id));
   w.check(stays === before.end >= w.now, key.name, `the reported expiry ${w.label(before.end)} was wrong`);
-  w.check(String(after.winners) !== String(before.winners) || after.end === before.end, key.name, "the expiry has changed without a write");
+  w.check(
+    String(after.winners) !== String(before.winners) || after.end === before.end,
+    key.name,
+    "the expiry has changed without a write",
+  );
 }
 
 /** Check 4. */

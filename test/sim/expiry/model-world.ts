@@ -56,10 +56,18 @@ export class World {
 
   /** Chooses where the bucket is and where it will move. Each node holds each home, so that all take writes in a partition. */
   async placeBucket(): Promise<void> {
-    const routes = [["everywhere", "one"], ["one", "everywhere"], ["one", "two"]] as const;
+    const routes = [
+      ["everywhere", "one"],
+      ["one", "everywhere"],
+      ["one", "two"],
+    ] as const;
     const [from, to] = pick(routes, this.rng);
     for (const home of [from, to].filter((name) => name !== "everywhere"))
-      await setHome(this.c, home, { buckets: [home === from ? "b" : `${home}-`], regions: { eu: 1, us: 1, ap: 1 }, shards: 1 });
+      await setHome(this.c, home, {
+        buckets: [home === from ? "b" : `${home}-`],
+        regions: { eu: 1, us: 1, ap: 1 },
+        shards: 1,
+      });
     this.#moveTo = to;
     this.note(null, `the bucket is in ${from}`);
   }
@@ -117,8 +125,18 @@ export class World {
     const value = type === "map" ? "op" : "put";
     const kind = pick([value, value, value, value, value, "ttl", "ttl", "delete"] as const, rng);
     const end = this.now + shortest + rng.below(9);
-    const ends = { put: [end, end, undefined], op: [end, end, undefined, undefined, undefined, NEVER], ttl: [end, end, end, NEVER], delete: [undefined] };
-    return { kind, id: ++this.#ids, field: kind === "op" ? pick(["a", "b", "c"], rng) : "whole", end: pick(ends[kind], rng) };
+    const ends = {
+      put: [end, end, undefined],
+      op: [end, end, undefined, undefined, undefined, NEVER],
+      ttl: [end, end, end, NEVER],
+      delete: [undefined],
+    };
+    return {
+      kind,
+      id: ++this.#ids,
+      field: kind === "op" ? pick(["a", "b", "c"], rng) : "whole",
+      end: pick(ends[kind], rng),
+    };
   }
 
   /** The query that makes a record show until this tick. */

@@ -1,7 +1,7 @@
 import { afterAll, beforeAll, expect, it, vi } from "vitest";
-import { ControlMachine } from "../../../src/core/metadata/state-machine.ts";
 import { hasFeature } from "../../../src/core/kernel/features.ts";
 import { decodeCommand, encodeCommand } from "../../../src/core/metadata/codec.ts";
+import { ControlMachine } from "../../../src/core/metadata/state-machine.ts";
 import { engineOf } from "../../../src/replica/documents/engines.ts";
 import { connect, withRedis } from "../../api/redis/cluster.ts";
 import type { SimCluster } from "../cluster.ts";
@@ -48,30 +48,39 @@ const READ_AT = [35, 45, 55, 65];
 
 /** What release ac4463c shows at each of those seconds. */
 const STORED: Readonly<Record<string, readonly [Story, string]>> = {
-  register: [{ first: "SET K a PX @40" }, 'a | - | - | -'],
-  "register, extended": [{ first: "SET K a PX @3; ttl @50" }, 'a | a | - | -'],
-  "register, made permanent": [{ first: "SET K a PX @40; PERSIST K" }, 'a | a | a | a'],
-  counter: [{ first: "increment @40; increment" }, '2 | - | - | -'],
-  "bounded counter": [{ first: "bound @50", apart: ["take", "take"] }, '88 | 88 | - | -'],
-  flag: [{ first: "enable @40" }, 'true | - | - | -'],
+  register: [{ first: "SET K a PX @40" }, "a | - | - | -"],
+  "register, extended": [{ first: "SET K a PX @3; ttl @50" }, "a | a | - | -"],
+  "register, made permanent": [{ first: "SET K a PX @40; PERSIST K" }, "a | a | a | a"],
+  counter: [{ first: "increment @40; increment" }, "2 | - | - | -"],
+  "bounded counter": [{ first: "bound @50", apart: ["take", "take"] }, "88 | 88 | - | -"],
+  flag: [{ first: "enable @40" }, "true | - | - | -"],
   set: [{ first: "add @60; SADD K y; ttl @50" }, '["x","y"] | ["x","y"] | - | -'],
   map: [{ first: "field @50; HINCRBY K n 2" }, '{"f":"x","n":2} | {"f":"x","n":2} | - | -'],
   number: [{ first: "SET K 5 PX @40; INCR K" }, '{"$count":1,"$value":"5"} | - | - | -'],
   document: [{ first: "text; ttl @50" }, '{"text":"eu"} | {"text":"eu"} | - | -'],
-  "siblings with two TTLs": [{ apart: ["SET K a PX @60", "SET K b PX @40"] }, 'b | a | a | -'],
-  "siblings, one without a TTL": [{ apart: ["SET K a", "SET K b PX @50"] }, 'b | b | a | a'],
-  "counters created with two TTLs": [{ apart: ["increment @40", "increment @60"] }, '2 | 2 | 2 | -'],
+  "siblings with two TTLs": [{ apart: ["SET K a PX @60", "SET K b PX @40"] }, "b | a | a | -"],
+  "siblings, one without a TTL": [{ apart: ["SET K a", "SET K b PX @50"] }, "b | b | a | a"],
+  "counters created with two TTLs": [{ apart: ["increment @40", "increment @60"] }, "2 | 2 | 2 | -"],
   "sets created with and without a TTL": [{ apart: ["add @40", "SADD K y"] }, '["x","y"] | ["y"] | ["y"] | ["y"]'],
-  "a TTL beside an increment": [{ first: "INCRBY K 5", apart: ["ttl @40", "INCR K"] }, '6 | 1 | 1 | 1'],
-  "a TTL beside an increment of the same sum": [{ first: "INCRBY K 5", apart: ["INCR K", "ttl @40"] }, '6 | 6 | 6 | 6'],
-  "a shorter TTL beside a field": [{ first: "field @60", apart: ["ttl @40", "HSET K g y"] }, '{"f":"x","g":"y"} | {"f":"x","g":"y"} | {"f":"x","g":"y"} | -'],
+  "a TTL beside an increment": [{ first: "INCRBY K 5", apart: ["ttl @40", "INCR K"] }, "6 | 1 | 1 | 1"],
+  "a TTL beside an increment of the same sum": [{ first: "INCRBY K 5", apart: ["INCR K", "ttl @40"] }, "6 | 6 | 6 | 6"],
+  "a shorter TTL beside a field": [
+    { first: "field @60", apart: ["ttl @40", "HSET K g y"] },
+    '{"f":"x","g":"y"} | {"f":"x","g":"y"} | {"f":"x","g":"y"} | -',
+  ],
   "two new TTLs": [{ first: "add @40", apart: ["ttl @60", "ttl @50"] }, '["x"] | ["x"] | ["x"] | -'],
-  "a TTL beside a PUT": [{ first: "SET K a", apart: ["ttl @40", "SET K b PX @60"] }, 'b | b | b | -'],
-  "a delete beside an increment": [{ first: "increment @50", apart: ["DEL K", "INCRBY K 7"] }, '7 | 7 | - | -'],
-  "recreated after a delete": [{ first: "field @40; DEL K; HSET K g y; ttl @60" }, '{"g":"y"} | {"g":"y"} | {"g":"y"} | -'],
-  "recreated after its expiry": [{ first: "increment @2", apart: ["", "INCRBY K 7; ttl @50"] }, '7 | 7 | - | -'],
+  "a TTL beside a PUT": [{ first: "SET K a", apart: ["ttl @40", "SET K b PX @60"] }, "b | b | b | -"],
+  "a delete beside an increment": [{ first: "increment @50", apart: ["DEL K", "INCRBY K 7"] }, "7 | 7 | - | -"],
+  "recreated after a delete": [
+    { first: "field @40; DEL K; HSET K g y; ttl @60" },
+    '{"g":"y"} | {"g":"y"} | {"g":"y"} | -',
+  ],
+  "recreated after its expiry": [{ first: "increment @2", apart: ["", "INCRBY K 7; ttl @50"] }, "7 | 7 | - | -"],
   "recreated without a TTL": [{ first: "add @2", apart: ["SADD K y", ""] }, '["y"] | ["y"] | ["y"] | ["y"]'],
-  "extended beside a recreation": [{ first: "field @5", apart: ["ttl @60", "wait; HSET K g y; ttl @40"] }, '{"f":"x","g":"y"} | {"f":"x"} | {"f":"x"} | -'],
+  "extended beside a recreation": [
+    { first: "field @5", apart: ["ttl @60", "wait; HSET K g y; ttl @40"] },
+    '{"f":"x","g":"y"} | {"f":"x"} | {"f":"x"} | -',
+  ],
 };
 
 /** Writes after the upgrade follow the rules of one server. */
@@ -79,7 +88,10 @@ const CHANGED: Readonly<Record<string, readonly [Story, string]>> = {
   "an increment keeps the TTL": [{ first: "increment @50", later: "INCR K" }, "2 | 2 | - | -"],
   "a sale keeps the TTL": [{ first: "bound @50", later: "take" }, "89 | 89 | - | -"],
   "an element keeps the TTL": [{ first: "add @40", later: "SADD K y" }, '["x","y"] | - | - | -'],
-  "a field keeps a changed TTL": [{ first: "field @60; ttl @40", later: "HSET K g y" }, '{"f":"x","g":"y"} | - | - | -'],
+  "a field keeps a changed TTL": [
+    { first: "field @60; ttl @40", later: "HSET K g y" },
+    '{"f":"x","g":"y"} | - | - | -',
+  ],
   "an edit keeps the TTL": [{ first: "text; ttl @40", later: "text" }, '{"text":"ap"} | - | - | -'],
   "a longer TTL": [{ first: "SET K a PX @40", later: "ttl @60" }, "a | a | a | -"],
   "a shorter TTL": [{ first: "increment @60", later: "ttl @40" }, "1 | - | - | -"],
@@ -93,19 +105,38 @@ const CHANGED: Readonly<Record<string, readonly [Story, string]>> = {
   "one TTL for concurrent values": [{ apart: ["increment @40", "INCRBY K 7"], later: "ttl @50" }, "8 | 8 | - | -"],
 };
 
-const STORIES = Object.entries({ ...STORED, ...CHANGED }).map(([name, [story, expected]], at) => ({ name, key: `k${at}`, expected, ...story }));
+const STORIES = Object.entries({ ...STORED, ...CHANGED }).map(([name, [story, expected]], at) => ({
+  name,
+  key: `k${at}`,
+  expected,
+  ...story,
+}));
 type Told = (typeof STORIES)[number];
 
 /** Runs each story's writes at this node. */
-async function writeAll(c: SimCluster, node: string, zeroMs: number, writesOf: (story: Told) => string | undefined): Promise<void> {
+async function writeAll(
+  c: SimCluster,
+  node: string,
+  zeroMs: number,
+  writesOf: (story: Told) => string | undefined,
+): Promise<void> {
   const redis = await connect(c, node);
   const write = async (key: string, line: string): Promise<void> => {
-    const msUntil = (_: string, second: string): string => String(Math.round(zeroMs + 1_000 * Number(second) - c.kernel.nowMs));
-    const words = line.replace(" K", ` ${key}`).replace(/@(\d+)/, msUntil).split(" ");
+    const msUntil = (_: string, second: string): string =>
+      String(Math.round(zeroMs + 1_000 * Number(second) - c.kernel.nowMs));
+    const words = line
+      .replace(" K", ` ${key}`)
+      .replace(/@(\d+)/, msUntil)
+      .split(" ");
     const [name = "", ttlMs] = words;
     if (name === "wait") return c.kernel.sleep(2_000);
     if (/^[A-Z]/.test(name)) return expect(String(await redis.send(words)), line).not.toMatch(/^-/);
-    const asText = { method: "PUT", path: `/v1/documents/redis/${key}`, headers: { "content-type": "text/plain" }, body: node };
+    const asText = {
+      method: "PUT",
+      path: `/v1/documents/redis/${key}`,
+      headers: { "content-type": "text/plain" },
+      body: node,
+    };
     const response = await (name === "text"
       ? c.request(node, asText)
       : sendJson(c, node, "POST", `/v1/ops/redis/${key}${ttlMs ? `?ttl=${ttlMs}ms` : ""}`, { ops: HTTP_OPS[name] }));

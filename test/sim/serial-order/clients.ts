@@ -1,6 +1,6 @@
 import { present } from "../../../src/core/kernel/assert.ts";
-import { engineOf } from "../../../src/replica/documents/engines.ts";
 import { seededRng } from "../../../src/core/kernel/rng.ts";
+import { engineOf } from "../../../src/replica/documents/engines.ts";
 import { connect } from "../../api/redis/cluster.ts";
 import type { Conversation } from "../../api/redis/resp.ts";
 import type { SimCluster } from "../cluster.ts";
@@ -39,7 +39,8 @@ export async function clientsAt(cluster: SimCluster, node: string, device = 0): 
     phone,
     redis: await connect(cluster, node),
     async http(method, path, body, headers = {}) {
-      const typed = body === undefined ? { headers } : { body, headers: { "content-type": "application/json", ...headers } };
+      const typed =
+        body === undefined ? { headers } : { body, headers: { "content-type": "application/json", ...headers } };
       const response = await cluster.request(node, { method, path, ...typed });
       return { status: response.status, headers: response.headers, text: await response.text() };
     },

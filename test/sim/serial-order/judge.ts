@@ -52,8 +52,14 @@ export interface Verdict {
 }
 
 /** @param arrange chooses among the orders in which the operations can happen by the clock */
-export async function judge(trials: readonly Trial[], seed: number, arrange: (all: Trial[]) => Trial[]): Promise<Verdict> {
-  const orders = trials.map(({ start, operations }) => ordersOf(operations).map((order) => ({ start, operations: order })));
+export async function judge(
+  trials: readonly Trial[],
+  seed: number,
+  arrange: (all: Trial[]) => Trial[],
+): Promise<Verdict> {
+  const orders = trials.map(({ start, operations }) =>
+    ordersOf(operations).map((order) => ({ start, operations: order })),
+  );
   const serial = await inOrder(orders.flat());
   let next = 0;
   const promised = orders.flatMap((all) => {
@@ -61,7 +67,9 @@ export async function judge(trials: readonly Trial[], seed: number, arrange: (al
     const [expected = "", ...others] = inOrders.map(({ result }) => result);
     const serialRefusals = inOrders.flatMap(({ refusals }) => refusals);
     if (others.some((result) => result !== expected)) return [];
-    const late = all.filter(({ operations }) => operations.at(-1)?.canWait).map((one) => ({ ...one, isLastLate: true }));
+    const late = all
+      .filter(({ operations }) => operations.at(-1)?.canWait)
+      .map((one) => ({ ...one, isLastLate: true }));
     return arrange([...all, ...late]).map((trial) => ({ ...trial, expected, serialRefusals }));
   });
 
@@ -75,7 +83,14 @@ export async function judge(trials: readonly Trial[], seed: number, arrange: (al
     if (result === trial.expected) continue;
     const exception = EXCEPTIONS.find(({ excuses }) => excuses({ ...trial, result }));
     if (exception) verdict.excusedBy.add(exception.name);
-    else verdict.wrong.push([`${nameOf(trial)} gives ${result}; in order: ${trial.expected}`, ...refusals, ...trial.serialRefusals.map((refusal) => `one order gets ${refusal}`)].join("; "));
+    else
+      verdict.wrong.push(
+        [
+          `${nameOf(trial)} gives ${result}; in order: ${trial.expected}`,
+          ...refusals,
+          ...trial.serialRefusals.slice(0, 1).map((refusal) => `one order gets ${refusal}`),
+        ].join("; "),
+      );
   }
   return verdict;
 }

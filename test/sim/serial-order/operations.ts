@@ -118,7 +118,8 @@ function overHttp(write: HttpWrite, hasContext: boolean): Operation {
       const path = `${BUCKET}/${key}`;
       if (name.startsWith("attach")) await http("PUT", `/v1/uploads/${path}?upload=${FILE.upload}&part=0`, "abc", TEXT);
       const read = hasContext ? await http("GET", `/v1/${route === "documents" ? route : "kv"}/${path}`) : null;
-      const context = read?.headers.get("starling-context");
+      // The context of a text names the version that was edited, and an absent document has none.
+      const context = route === "documents" && read?.status === 404 ? null : read?.headers.get("starling-context");
       const headers = { ...write.headers, ...(context && { "starling-context": context }) };
       return async () => {
         const { status, text } = await http(method, `/v1/${route}/${path}${query}`, body, headers);
@@ -197,19 +198,24 @@ function overRedis({ line, kinds, isVariant = false, isConditional = false }: Co
     isVariant,
     isConditional,
     canWait: false,
-    prepare: async ({ cluster, redis }, key) => async () => {
-      const timeOf = (_: string, hours: string, unit: string): string =>
-        String(Math.round((wallMs(cluster) + Number(hours) * HOUR_MS) / (unit === "s" ? 1_000 : 1)));
-      const reply = await redis.send(line.replace(" K", ` ${key}`).replace(/@(\d+)(m?s)/, timeOf));
-      return /^-[A-Z]/.test(String(reply)) ? String(reply) : null;
-    },
+    prepare:
+      async ({ cluster, redis }, key) =>
+      async () => {
+        const timeOf = (_: string, hours: string, unit: string): string =>
+          String(Math.round((wallMs(cluster) + Number(hours) * HOUR_MS) / (unit === "s" ? 1_000 : 1)));
+        const reply = await redis.send(line.replace(" K", ` ${key}`).replace(/@(\d+)(m?s)/, timeOf));
+        return /^-[A-Z]/.test(String(reply)) ? String(reply) : null;
+      },
   };
 }
 
 // ---- offline edits
 
 /** What an edit function gets. The recorder offers each verb on every record and field. */
-type Draft = Record<Verb | "drop" | "delete", (...args: unknown[]) => void> & { readonly name: Draft; readonly n: Draft };
+type Draft = Record<Verb | "drop" | "delete", (...args: unknown[]) => void> & {
+  readonly name: Draft;
+  readonly n: Draft;
+};
 
 interface Edit {
   readonly kinds: readonly Kind[];
@@ -259,7 +265,10 @@ function onDevice({ name, kinds, change, options, isVariant = false }: Edit): Op
     canWait: true,
     async prepare({ phone }, key) {
       const edited = phone.copy.edit((at) => void change(at(key as "dev-title") as unknown as Draft), options);
-      const refusal = await edited.then(() => null, (error: StarlingError) => `${error.slug}: ${error.message}`);
+      const refusal = await edited.then(
+        () => null,
+        (error: StarlingError) => `${error.slug}: ${error.message}`,
+      );
       // The device sends its whole queue when it connects.
       return async () => refusal;
     },
@@ -307,7 +316,9 @@ const STORED: readonly (readonly [name: string, Kind, readonly [Operation[], Ope
   [
     "document",
     "document",
-    expiring(overHttp({ name: "create", kinds: [], method: "PUT", route: "documents", body: "old", headers: TEXT }, false)),
+    expiring(
+      overHttp({ name: "create", kinds: [], method: "PUT", route: "documents", body: "old", headers: TEXT }, false),
+    ),
   ],
 ];
 

@@ -36,8 +36,12 @@ it.each(seedsFor("serial pairs", { gate: 1, all: 1 }))("concurrent pairs end as 
   const all = allPairs(choices);
   const isMain = ({ operations }: Trial): boolean => operations.every(({ isVariant }) => !isVariant);
   const isExample = (pair: Trial): boolean => EXCEPTIONS.some(({ example }) => example === nameOf(pair));
-  const pairs = all.filter((pair) => TRIES_ALL_PAIRS || isMain(pair) || isExample(pair) || rng.below(all.length) < SAMPLED_PAIRS);
-  const { compared, wrong, excusedBy } = await judge(pairs, seed, (ways) => (TRIES_ALL_PAIRS || ways.some(isExample) ? ways : [pick(ways, rng)]));
+  const pairs = all.filter(
+    (pair) => TRIES_ALL_PAIRS || isMain(pair) || isExample(pair) || rng.below(all.length) < SAMPLED_PAIRS,
+  );
+  const { compared, wrong, excusedBy } = await judge(pairs, seed, (ways) =>
+    TRIES_ALL_PAIRS || ways.some(isExample) ? ways : [pick(ways, rng)],
+  );
   if (wrong.length > 0) console.log(wrong.join("\n"));
   expect(wrong.length, `wrong results among ${compared}, of ${pairs.length} pairs`).toBe(0);
   expect(EXCEPTIONS.length).toBeLessThanOrEqual(EXCEPTIONS_MAX);
@@ -48,7 +52,9 @@ it.each(seedsFor("serial triples", { gate: 1, all: 4, campaign: process.env.SERI
   "concurrent triples end as in order: seed %i",
   async (seed) => {
     const rng = seededRng(seed);
-    const { compared, wrong } = await judge(someTriples(choices, TRIPLES_PER_SEED, rng), seed, (ways) => [pick(ways, rng)]);
+    const { compared, wrong } = await judge(someTriples(choices, TRIPLES_PER_SEED, rng), seed, (ways) => [
+      pick(ways, rng),
+    ]);
     expect(wrong).toEqual([]);
     expect(compared).toBeGreaterThan(0);
   },

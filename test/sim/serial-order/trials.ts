@@ -56,7 +56,10 @@ async function begin(clients: Clients, trials: readonly Trial[]): Promise<Runnin
     }
   };
   const isStock = ({ start }: Trial): boolean => start.kind === "stock" && start.writes.length > 0;
-  await forAll(running.filter((trial) => !isStock(trial)), create);
+  await forAll(
+    running.filter((trial) => !isStock(trial)),
+    create,
+  );
   for (const stocks = running.filter(isStock); stocks.length > 0; await clients.cluster.kernel.sleep(SHARING_MS))
     await forAll(stocks.splice(0, STOCKS_AT_ONCE), create);
   return running;
