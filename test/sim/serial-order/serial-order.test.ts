@@ -5,7 +5,7 @@ import { IS_FULL_RUN, seedsFor } from "../../seed.ts";
 import { pick } from "../workload.ts";
 import { EXCEPTIONS, EXCEPTIONS_MAX } from "./exceptions.ts";
 import { acceptedOperations, allPairs, type Choices, judge, nameOf, someTriples } from "./judge.ts";
-import { OPERATIONS, REDIS_COMMANDS } from "./operations.ts";
+import { KINDS, OPERATIONS, REDIS_COMMANDS } from "./operations.ts";
 import type { Trial } from "./trials.ts";
 
 // If all orders of some operations give the same result at one node, the operations give that result when they are
@@ -13,7 +13,7 @@ import type { Trial } from "./trials.ts";
 
 /** Otherwise the test tries all pairs of main examples and a sample of the others, each in one arrangement. */
 const TRIES_ALL_PAIRS = IS_FULL_RUN || process.env.SERIAL_PAIRS === "all";
-const SAMPLED_PAIRS = 1_200;
+const SAMPLED_PERCENT = 5;
 const TRIPLES_PER_SEED = 150;
 
 let choices: Choices;
@@ -31,21 +31,24 @@ it("each example is accepted on some record", () => {
   expect(OPERATIONS.filter((one) => !accepted.has(one)).map(({ name }) => name)).toEqual([]);
 });
 
-it.each(seedsFor("serial pairs", { gate: 1, all: 1 }))("concurrent pairs end as in order: seed %i", async (seed) => {
-  const rng = seededRng(seed);
-  const all = allPairs(choices);
-  const isMain = ({ operations }: Trial): boolean => operations.every(({ isVariant }) => !isVariant);
-  const isExample = (pair: Trial): boolean => EXCEPTIONS.some(({ example }) => example === nameOf(pair));
-  const pairs = all.filter(
-    (pair) => TRIES_ALL_PAIRS || isMain(pair) || isExample(pair) || rng.below(all.length) < SAMPLED_PAIRS,
-  );
-  const { compared, wrong, excusedBy } = await judge(pairs, seed, (ways) =>
-    TRIES_ALL_PAIRS || ways.some(isExample) ? ways : [pick(ways, rng)],
-  );
-  if (wrong.length > 0) console.log(wrong.join("\n"));
-  expect(wrong.length, `wrong results among ${compared}, of ${pairs.length} pairs`).toBe(0);
-  expect(EXCEPTIONS.length).toBeLessThanOrEqual(EXCEPTIONS_MAX);
+it("there are few exceptions, and each of them is needed", async () => {
+  const examples = allPairs(choices).filter((pair) => EXCEPTIONS.some(({ example }) => example === nameOf(pair)));
+  const { excusedBy } = await judge(examples, 1, (ways) => ways);
   expect([...excusedBy].sort()).toEqual(EXCEPTIONS.map(({ name }) => name).sort());
+  expect(EXCEPTIONS.length).toBeLessThanOrEqual(EXCEPTIONS_MAX);
+});
+
+const [PAIRS_SEED = 1] = seedsFor("serial pairs", { gate: 1, all: 1 });
+
+it.each(KINDS)(`concurrent pairs on a %s end as in order: seed ${PAIRS_SEED}`, async (kind) => {
+  const rng = seededRng(PAIRS_SEED);
+  const isMain = ({ operations }: Trial): boolean => operations.every(({ isVariant }) => !isVariant);
+  const pairs = allPairs(choices)
+    .filter(({ start }) => start.kind === kind)
+    .filter((pair) => TRIES_ALL_PAIRS || isMain(pair) || rng.below(100) < SAMPLED_PERCENT);
+  const { compared, wrong } = await judge(pairs, PAIRS_SEED, (ways) => (TRIES_ALL_PAIRS ? ways : [pick(ways, rng)]));
+  expect(wrong, `among ${compared} results of ${pairs.length} pairs`).toEqual([]);
+  expect(compared).toBeGreaterThan(0);
 });
 
 it.each(seedsFor("serial triples", { gate: 1, all: 4, campaign: process.env.SERIAL_TRIPLES_SEEDS }))(

@@ -28,16 +28,19 @@ interface Running extends Trial {
 }
 
 const REQUESTS_AT_ONCE = 128;
+/** A node limits the documents that are in use at a time. */
+const DOCUMENTS_AT_ONCE = 8;
 /** Nodes fetch their shares of only a few dozen new bounded counters at a time, and can't sell in a partition without. */
 const STOCKS_AT_ONCE = 32;
 const SHARING_MS = 500;
 
-async function forAll<T>(items: readonly T[], work: (item: T) => Promise<unknown>): Promise<void> {
+async function forAll<T extends Trial>(items: readonly T[], work: (item: T) => Promise<unknown>): Promise<void> {
+  const length = items.every(({ start }) => start.kind === "document") ? DOCUMENTS_AT_ONCE : REQUESTS_AT_ONCE;
   const rest = items.values();
   const worker = async (): Promise<void> => {
     for (let next = rest.next(); !next.done; next = rest.next()) await work(next.value);
   };
-  await Promise.all(Array.from({ length: REQUESTS_AT_ONCE }, worker));
+  await Promise.all(Array.from({ length }, worker));
 }
 
 const uses = ({ operations }: Trial, via: Operation["via"]): boolean => operations.some((one) => one.via === via);
@@ -67,13 +70,13 @@ async function begin(clients: Clients, trials: readonly Trial[]): Promise<Runnin
 
 /** Prepares each trial's operation at this position. Returns the function that sends them all. */
 async function prepare(clients: Clients, trials: readonly Running[], position: number): Promise<() => Promise<void>> {
-  const prepared: (readonly [Running, Send])[] = [];
+  const prepared: (Running & { readonly send: Send })[] = [];
   await forAll(trials, async (trial) => {
     const send = await trial.operations[position]?.prepare(clients, trial.key);
-    if (send) prepared.push([trial, send]);
+    if (send) prepared.push({ ...trial, send });
   });
   return async () => {
-    await forAll(prepared, async ([{ refusals }, send]) => {
+    await forAll(prepared, async ({ refusals, send }) => {
       const refusal = await send();
       if (refusal !== null) refusals.push(refusal);
     });
