@@ -42,6 +42,7 @@ import { StoredRecords } from "./read/stored-records.ts";
 import { VectorSummaries } from "./read/vector-summaries.ts";
 import type { WriterSums } from "./read/writer-sums.ts";
 import { Repairs } from "./repair/repair-pass.ts";
+import { readIntactJournal } from "./rows/intact-journal.ts";
 import type { Partition } from "./rows/partitions.ts";
 import { RawData, type StoredOptions } from "./snapshot/raw-data.ts";
 import { peerViews, sizesOf, statusOf } from "./status.ts";
@@ -317,7 +318,7 @@ export class Replica implements ReplicaApi {
   }
 
   journal(filter: { key?: RowKey; beforeSeq?: number; limit: number }): Promise<JournalRecord[]> {
-    return this.#options.store.readJournal(filter);
+    return readIntactJournal(this.#options.store, this.#options.env.log, filter);
   }
 
   writes(partition: number, dots: readonly Dot[]): Promise<(Entry | null)[]> {
@@ -385,6 +386,15 @@ export class Replica implements ReplicaApi {
   /** What watermarks prove of each partition. For the simulator's checker. */
   stable(): Partition["stable"][] {
     return this.#partitions.map(({ stable }) => stable);
+  }
+
+  /** Another owner's last vectors. Null unless this node has asked for all of them after this time (monotonic ms). */
+  shownBy(node: NodeId, afterMs: number): VersionVector[] | null {
+    const vectors = this.#partitions.flatMap(({ shown }) => {
+      const last = shown.get(node);
+      return last && last.askedMs > afterMs ? [last.vector] : [];
+    });
+    return vectors.length === this.#partitions.length ? vectors : null;
   }
 
   badEntries(): BadEntry[] {

@@ -120,6 +120,13 @@ export interface SeenNames {
   readonly names?: Names;
   /** Set for a context of this home: the ids of its values that don't follow from its dots. */
   readonly ids?: readonly ValueId[];
+  readonly abridged?: Abridged;
+}
+
+/** Marks a context that had no room for all its dots or names (write/abridged-context.ts). */
+export interface Abridged {
+  /** The names that it lists, and the digest of the counts that it leaves out (write/earlier-sums.ts). */
+  readonly compact?: { readonly latest: Names; readonly digest: number };
 }
 
 export interface NamedWrite {
@@ -160,6 +167,9 @@ export interface WriteEffect {
 
 /** Brings a record's values from another replica, or removes the values that went there (replica/migration/). */
 export interface MigrationWrite extends IdempotentWrite, Authorship {
+  /** With an idempotency key: the digest of the values that the request wrote in the other replica. A retry that another
+   *  node accepts meanwhile is a duplicate only if it has the same digest. */
+  readonly digest?: Uint8Array | undefined;
   readonly kind: "migration";
   /** The attempt of the move that writes; null for stray records. */
   readonly attempt: number | null;
