@@ -120,8 +120,10 @@ function affectedBy({ ttl, seen, shown, beginsLifetime }: Draft): Row {
   // Operations replace dots, so a context may name none of a record that its writer saw.
   const { isOfSeenRecord = () => !beginsLifetime } = ttl;
   return filterRow(shown, (value) => {
-    const isSeen = known.has(dotKey(value.dot));
-    return isWholeValue(value) ? isSeen && !beginsLifetime : isSeen || isOfSeenRecord(value);
+    if (isWholeValue(value) && beginsLifetime) return false;
+    // A register that stores no lifetimes has begun one. A merge patch, for example, stores those that it continues.
+    const isNew = isWholeValue(value) && !value.stamp.lifetimes;
+    return known.has(dotKey(value.dot)) || (!isNew && isOfSeenRecord(value));
   });
 }
 

@@ -10,6 +10,7 @@ import type { Policy } from "../../core/conflicts/policy.ts";
 import { cellsOf, placeOf, projectSlot, typeAt, typeShown, winnerAt } from "../../core/conflicts/projection.ts";
 import { isApartFromHash } from "../../core/conflicts/redis-numbers.ts";
 import { showRegister } from "../../core/conflicts/resolution-rules.ts";
+import { firstExpiry } from "../../core/conflicts/shown-expiry.ts";
 import { isJsonType } from "../../core/kernel/content-types.ts";
 import { BINARY_TYPE, COUNT_FIELD, integerIn, TEXT_TYPE, VALUE_FIELD } from "../../core/kernel/redis-fields.ts";
 import { forReaders, type RecordState, shownView, toJson } from "../../db/api.ts";
@@ -93,6 +94,17 @@ export function scalarOf(record: RecordState): Scalar | null {
   if (only?.content.kind === "register" && record.row.cells.size === 1) return binaryOf(forReaders(only.content).bytes);
   const places = [placeOf(atKey, 0), ...[VALUE_FIELD, COUNT_FIELD].map((field) => placeOf(cellsAt(record, field), 1))];
   return valueOfPlaces(places, record.policy, false);
+}
+
+/** When the value that a read returns expires (wall ms); undefined if it never does. */
+export function expiresMsOf(record: RecordState): number | undefined {
+  if (!record.phases || kindOf(record) !== "string") return record.expiresMs;
+  // A text wins over concurrent increments, so their expiry changes nothing.
+  const now = stringOf(record);
+  return firstExpiry(
+    record.phases,
+    (row) => kindOf({ ...record, row }) !== "string" || stringOf({ ...record, row }) !== now,
+  );
 }
 
 /** The value of a hash's field, from the cells of the field and of its counter. Null if there are none. */

@@ -1,6 +1,6 @@
 import type { Op, Row } from "../../../crdt/index.ts";
 import type { Policy } from "../../core/conflicts/policy.ts";
-import { shownExpiryOf } from "../../core/conflicts/shown-expiry.ts";
+import { type Expiring, shownExpiryOf } from "../../core/conflicts/shown-expiry.ts";
 import { present } from "../../core/kernel/assert.ts";
 import { requireFeature } from "../../core/kernel/features.ts";
 import { type ClientWrite, type CurrentRecord, RefusedItem, type WriteResult } from "../../replica/api.ts";
@@ -29,6 +29,8 @@ export interface RecordState {
   readonly row: Row;
   /** When the value that readers see expires (wall ms). */
   readonly expiresMs: number | undefined;
+  /** Present if some values expire before the others. */
+  readonly phases?: Expiring["phases"];
   readonly nowMs: number;
   readonly policy: Policy;
 }
@@ -87,8 +89,8 @@ export async function readState(local: LocalShard, context: Context, key: RowKey
   return stateOf(read, local.policies.of(key.bucket, key.key), Math.floor(local.env.clock.wallMs()));
 }
 
-function stateOf(found: Parameters<typeof shownExpiryOf>[0], policy: Policy, nowMs: number): RecordState {
-  return { row: found.row, expiresMs: shownExpiryOf(found, policy), nowMs, policy };
+function stateOf(found: Expiring, policy: Policy, nowMs: number): RecordState {
+  return { row: found.row, expiresMs: shownExpiryOf(found, policy), phases: found.phases, nowMs, policy };
 }
 
 /** Applies the updates in their order, in one commit, and waits for the consistency level. Rejects, before it writes, if a read level is

@@ -153,12 +153,9 @@ async function patchOnce(
     };
     try {
       const seen = terms.seen === "blind" && unseen.size > 0 ? allBut(row, unseen) : terms.seen;
-      const request = requestOf(key, ops, {
-        ...terms,
-        seen,
-        guard,
-        life: terms.life === undefined ? "kept" : terms.life,
-      });
+      const life = terms.life === undefined ? "kept" : terms.life;
+      // A patch of a register writes the whole value, but is an operation on the record, also if it has a TTL.
+      const request: ClientWrite = { ...requestOf(key, ops, { ...terms, seen, guard, life }), goesOn: true };
       return await writeWithFiles(
         local,
         context,

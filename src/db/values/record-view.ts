@@ -70,7 +70,7 @@ export class RecordView {
 
   /** When the record expires; undefined if it never does. */
   readonly expires: string | undefined;
-  /** When the value that readers see expires. That is earlier than `expires` if a concurrent value outlasts it. */
+  /** When the value that readers see expires. That is earlier than `expires` if concurrent values outlast it, or a part of it. */
   readonly valueExpires: string | undefined;
   /** The documents among the record's values, if they were read (db/documents/document-loader.ts). */
   readonly documents: DocumentsJson | undefined;
@@ -87,7 +87,7 @@ export class RecordView {
     this.#key = { bucket: key.bucket, key: key.key };
     this.expires = expiresMs === undefined ? undefined : rfc3339(expiresMs);
     const shownMs = shownExpiryOf(found, projection.policy);
-    this.valueExpires = shownMs === expiresMs || shownMs === undefined ? this.expires : rfc3339(shownMs);
+    this.valueExpires = shownMs === undefined || shownMs === expiresMs ? this.expires : rfc3339(shownMs);
   }
 
   /** The row as readers see it. */

@@ -97,7 +97,8 @@ export interface ClientWrite extends IdempotentWrite, Authorship {
   readonly life?: { readonly ttlMs: number } | { readonly untilMs: number } | null | "kept" | undefined;
   /** The values were written earlier, on a device. */
   readonly offline?: OfflineWrite;
-  /** This field and the next two are as in `LifeWish`. */
+  /** This field and the next three are as in `LifeWish`. */
+  readonly goesOn?: true;
   readonly repeats?: readonly Cell[] | undefined;
   readonly isOfSeenRecord?: (value: Cell) => boolean;
   readonly hasOwnCounts?: (cell: Cell) => boolean;

@@ -44,8 +44,19 @@ export const EXCEPTIONS: readonly Exception[] = [
     name: "the TTLs of concurrent creations",
     reason:
       "Each creation keeps its own TTL. A node can't tell a concurrent creation from a recreation after a delete or " +
-      "an expiry, which must not inherit a TTL.",
-    example: "absent counter: increment 1 ‖ increment 1?ttl=2h",
+      "an expiry, which must not inherit a TTL. Where the two values differ, a read reports the TTL of the serial " +
+      "orders, so this test doesn't see that the other creation's values stay longer.",
+    example: "absent register: SET K b KEEPTTL ‖ SETEX K 7200 b",
     excuses: ({ start, result, expected }) => start.writes.length === 0 && withoutTtl(result) === withoutTtl(expected),
+  },
+  {
+    name: "KEEPTTL beside a new value with a TTL",
+    reason:
+      "A new value keeps its TTL to itself. To pass it to a concurrent KEEPTTL, each PUT with a TTL would have to " +
+      "store a second cell.",
+    example: "register: SET K b KEEPTTL ‖ SETEX K 7200 b",
+    excuses: ({ operations, result, expected }) =>
+      withoutTtl(result) === withoutTtl(expected) &&
+      [/KEEPTTL/, /^SETEX|^(?:PUT|assign).*ttl=/].every((pattern) => operations.some(({ name }) => pattern.test(name))),
   },
 ];

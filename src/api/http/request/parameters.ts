@@ -217,7 +217,7 @@ export const RESPONSE_HEADERS = {
     "Send this token with your next write of the key. The write then replaces exactly the values in this response.",
   "Starling-Context-Omitted": "too-large: the token doesn't fit into a header.",
   "Starling-Durable": "How many owners in each region have the write on disk now: eu=1, us=0.",
-  "Starling-Expires": "When the record expires. The header is absent if it never does.",
+  "Starling-Expires": "When the returned value expires. The header is absent if it never does.",
   "Starling-Late": "With ?without: the members whose writes the response may miss despite maxStaleness.",
   "Starling-Left-Out":
     "The homes whose buckets are missing from the response, because only nodes of other regions serve them.",

@@ -1,7 +1,7 @@
 import type { RecordChange } from "../../../db/api.ts";
 import { type ExpiryUnit, expiryOf, fail, keywordOf, ttlMsOf } from "../arguments.ts";
 import type { Words } from "../command-reader.ts";
-import { kindOf, removal } from "../layout.ts";
+import { expiresMsOf, kindOf, removal } from "../layout.ts";
 import { type KeyCommand, type KeyCommands, reading, writing } from "./step.ts";
 
 // Commands on a key of any type: whether it exists, its deletion and its expiry.
@@ -19,7 +19,7 @@ export const GENERIC_COMMANDS: KeyCommands = {
   pexpireat: expire("pxat"),
   persist: writing(2, () => ({
     ops: [],
-    decide: ({ expiresMs }) => (expiresMs === undefined ? { reply: 0 } : { reply: 1, change: expiring(null) }),
+    decide: (record) => (expiresMsOf(record) === undefined ? { reply: 0 } : { reply: 1, change: expiring(null) }),
   })),
   ttl: timeLeft(1_000, false),
   pttl: timeLeft(1, false),
@@ -39,7 +39,9 @@ function expire(unit: ExpiryUnit): KeyCommand {
     return {
       ops: [],
       setsTtl: true,
-      decide({ row, expiresMs, nowMs }) {
+      decide(record) {
+        const { row, nowMs } = record;
+        const expiresMs = expiresMsOf(record);
         const ttlMs = ttlMsOf(expiry, nowMs);
         const oldMs = (expiresMs ?? Number.POSITIVE_INFINITY) - nowMs;
         const isRefused =
@@ -63,7 +65,9 @@ function conditionsOf(options: Words): ReadonlySet<string> {
 }
 
 function timeLeft(unitMs: number, isAbsolute: boolean): KeyCommand {
-  return reading(2, ({ row, expiresMs, nowMs }) => {
+  return reading(2, (record) => {
+    const { row, nowMs } = record;
+    const expiresMs = expiresMsOf(record);
     if (expiresMs === undefined) return row.cells.size === 0 ? -2 : -1;
     return Math.round(Math.max(0, expiresMs - (isAbsolute ? 0 : nowMs)) / unitMs);
   });

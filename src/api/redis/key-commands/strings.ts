@@ -13,7 +13,17 @@ import {
   ttlMsOf,
 } from "../arguments.ts";
 import type { Words } from "../command-reader.ts";
-import { assignment, cellsAtKey, increment, isRegister, removal, type Scalar, scalarOf, stringOf } from "../layout.ts";
+import {
+  assignment,
+  cellsAtKey,
+  expiresMsOf,
+  increment,
+  isRegister,
+  removal,
+  type Scalar,
+  scalarOf,
+  stringOf,
+} from "../layout.ts";
 import { OK, type Reply } from "../replies.ts";
 import { expiring } from "./keys.ts";
 import { type KeyCommands, reading, type Step, writing } from "./step.ts";
@@ -96,7 +106,7 @@ function getAndExpire({ flags, expiry }: Options): Step {
       const ttlMs = expiry && ttlMsOf(expiry, record.nowMs);
       const reply = stringOf(record);
       if (reply !== null && ttlMs !== undefined) return { reply, change: expiring(ttlMs) };
-      return flags.has("persist") && record.expiresMs !== undefined ? { reply, change: expiring(null) } : { reply };
+      return flags.has("persist") && expiresMsOf(record) !== undefined ? { reply, change: expiring(null) } : { reply };
     },
   };
 }

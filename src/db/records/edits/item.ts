@@ -18,6 +18,7 @@ import {
   type VersionVector,
 } from "../../../../crdt/index.ts";
 import { InputError } from "../../../core/kernel/assert.ts";
+import { hasFeature } from "../../../core/kernel/features.ts";
 import type { ClientWrite } from "../../../replica/api.ts";
 import type { LocalShard } from "../../local-shard.ts";
 import { elementFrom } from "../../values/values.ts";
@@ -81,7 +82,7 @@ export function requestOfItem(local: LocalShard, request: ClientWrite, state: It
   };
   return {
     ...request,
-    ops: withRepeatedCounts(withResetValues(withoutUndone(request.ops, seen), item.unseen), edit, names),
+    ops: withRepeatedCounts(withResetValues(local, withoutUndone(request.ops, seen), item, state), edit, names),
     seen,
     guard,
     ...(all && { isOfSeenRecord: isOfShownRecord(all) }),
@@ -94,7 +95,7 @@ export function requestOfItem(local: LocalShard, request: ClientWrite, state: It
  *  the id of the values that created the record. */
 function isOfShownRecord({ ids }: Names): (value: Cell) => boolean {
   const isNamed = memberOf(ids);
-  return ({ stamp }) => stamp.incarnations?.some(isNamed) ?? false;
+  return ({ stamp: { incarnations = [], lifetimes = [] } }) => incarnations.some(isNamed) || lifetimes.some(isNamed);
 }
 
 function checkSize({ ops }: ClientWrite, { names, shown = [], own = [] }: NamedEdit): void {
@@ -118,10 +119,15 @@ function hasRevision(local: LocalShard, key: ClientWrite, row: Row, { revision }
   return (view?.revision ?? null) === revision;
 }
 
+/** True if this node has received all values that the author saw. */
+function hasAllSeen({ edit, isComplete, received, isMarkBehind }: ItemState): boolean {
+  return isComplete || (received === "all" && !edit.namesMissing && !isMarkBehind);
+}
+
 function namingsOf({ ops, judge }: ClientWrite, state: ItemState, names: RecordNames): Naming[] {
   const { edit, isMarkBehind } = state;
   const { own = [] } = edit;
-  const hasAll = state.isComplete || (state.received === "all" && !edit.namesMissing && !isMarkBehind);
+  const hasAll = hasAllSeen(state);
   return ops.flatMap((op, at): Naming[] => {
     if (!edit.names || !replaces(op)) return [];
     const listed: Names = edit.names[at] ? names.parse(edit.names[at]) : NO_NAMES;
@@ -154,8 +160,10 @@ function removalOf({ path, elements }: NonNullable<NamedEdit["unseen"]>[number])
 
 type Ops = readonly (Op | BackOp)[];
 
-/** A reset of a counter that its author saw leaves a counter at 0, even if this node has none of its counts. */
-function withResetValues(ops: Ops, unseen: readonly Op[]): Ops {
+/** A reset of a counter that its author saw leaves a counter at 0, even if its counts haven't reached this node. If they have, and
+ *  were deleted since, the counter stays deleted (I16). */
+function withResetValues({ replica }: LocalShard, ops: Ops, { unseen }: EditItem, state: ItemState): Ops {
+  if (hasAllSeen(state) && hasFeature(replica.owners, "dependentResets")) return ops;
   return ops.map((op) =>
     "slot" in op && op.slot.op === "reset" && !unseen.some(({ path }) => startsWith(op.path, path))
       ? { ...op, slot: { op: "reset", leavesDot: true } }
