@@ -48,11 +48,13 @@ export interface Stamp {
    *  5 on. */
   readonly incarnations?: readonly number[];
   /** The lifetimes of the write's values, in ascending order, unless they follow from the rest (lifetime.ts). This field
-   *  and the next need the feature `lifetimes`. */
+   *  and the next two need the feature `lifetimes`. */
   readonly lifetimes?: readonly number[];
   /** The expiry that the writer gave or saw (wall ms): one for all lifetimes, or one for each of `lifetimes`. Absent if
    *  the values never expire. */
   readonly expiries?: readonly number[];
+  /** Present if the writer had to leave expired values in the row: the time was certainly this or later (wall ms). */
+  readonly sureMs?: number;
 }
 
 export function isHlc({ ms, counter }: Hlc): boolean {
@@ -66,6 +68,7 @@ const WITH_INCARNATIONS = 4;
 const SAME_INCARNATIONS = 8;
 const WITH_LIFETIMES = 16;
 const WITH_EXPIRIES = 32;
+const WITH_SURE_TIME = 64;
 /** The most incarnations in one stamp, and the most lifetimes. */
 export const INCARNATIONS_MAX = 4;
 
@@ -74,7 +77,7 @@ export function sameIncarnations(a: Stamp, b: Stamp): boolean {
 }
 
 export function sameExpiries(a: Stamp, b: Stamp): boolean {
-  return sameNumbers(a.lifetimes, b.lifetimes) && sameNumbers(a.expiries, b.expiries);
+  return sameNumbers(a.lifetimes, b.lifetimes) && sameNumbers(a.expiries, b.expiries) && a.sureMs === b.sureMs;
 }
 
 function sameNumbers(a: readonly number[] | undefined, b: readonly number[] | undefined): boolean {
@@ -83,17 +86,18 @@ function sameNumbers(a: readonly number[] | undefined, b: readonly number[] | un
 
 /** @param previous the stamp before this one in a table */
 export function writeStamp(out: Writer, stamp: Stamp, previous?: Stamp): void {
-  const { hlc, suspect, reason, incarnations, lifetimes, expiries } = stamp;
+  const { hlc, suspect, reason, incarnations, lifetimes, expiries, sureMs } = stamp;
   const isSame = previous !== undefined && sameIncarnations(stamp, previous);
   const lives = incarnations === undefined ? 0 : isSame ? SAME_INCARNATIONS : WITH_INCARNATIONS;
   out.uint(hlc.ms).uint(hlc.counter);
-  const timed = (lifetimes ? WITH_LIFETIMES : 0) | (expiries ? WITH_EXPIRIES : 0);
+  const timed = (lifetimes ? WITH_LIFETIMES : 0) | (expiries ? WITH_EXPIRIES : 0) | (sureMs ? WITH_SURE_TIME : 0);
   out.u8((suspect ? SUSPECT : 0) | (reason === undefined ? 0 : WITH_REASON) | lives | timed).text(stamp.author);
   if (reason !== undefined) out.text(reason);
   if (incarnations && !isSame) writeIds(out, incarnations);
   if (lifetimes) writeIds(out, lifetimes);
   if (lifetimes && expiries) out.uint(expiries.length);
   for (const ms of expiries ?? []) out.uint(Number.isFinite(ms) ? ms : 0);
+  if (sureMs) out.uint(sureMs);
 }
 
 export function writeIds(out: Writer, ids: readonly number[]): void {
@@ -105,7 +109,7 @@ export function writeIds(out: Writer, ids: readonly number[]): void {
 export function readStamp(input: Reader, previous?: Stamp): Stamp {
   const hlc = { ms: input.uint(), counter: input.uint() };
   const flags = input.u8();
-  if (!isHlc(hlc) || flags >= 2 * WITH_EXPIRIES) throw malformed();
+  if (!isHlc(hlc) || flags >= 2 * WITH_SURE_TIME) throw malformed();
   if (flags & SAME_INCARNATIONS && flags & WITH_INCARNATIONS) throw malformed();
   const author = input.text();
   const suspect = (flags & SUSPECT) !== 0;
@@ -114,7 +118,11 @@ export function readStamp(input: Reader, previous?: Stamp): Stamp {
   const inRecord =
     flags & (SAME_INCARNATIONS | WITH_INCARNATIONS) ? readInRecord(input, stamp, flags, previous) : stamp;
   const lifetimes = flags & WITH_LIFETIMES ? readIds(input, INCARNATIONS_MAX) : undefined;
-  return withExpiries(inRecord, lifetimes, flags & WITH_EXPIRIES ? readExpiries(input, lifetimes) : undefined);
+  const timed = withExpiries(inRecord, lifetimes, flags & WITH_EXPIRIES ? readExpiries(input, lifetimes) : undefined);
+  if ((flags & WITH_SURE_TIME) === 0) return timed;
+  const sureMs = input.uint();
+  if (sureMs < 1 || sureMs > MAX_MS) throw malformed();
+  return withSureTime(timed, sureMs);
 }
 
 function readInRecord(input: Reader, stamp: Stamp, flags: number, previous: Stamp | undefined): Stamp {
@@ -127,10 +135,14 @@ function readInRecord(input: Reader, stamp: Stamp, flags: number, previous: Stam
 
 /** Uses literals, because V8 makes a new hidden class for each `{ ...stamp, more }`. */
 export function withIncarnations(stamp: Stamp, incarnations: readonly number[]): Stamp {
-  const { hlc, author, reason, suspect, lifetimes, expiries } = stamp;
+  const { hlc, author, reason, suspect, lifetimes, expiries, sureMs } = stamp;
   const inRecord =
     reason === undefined ? { hlc, author, suspect, incarnations } : { hlc, author, reason, suspect, incarnations };
-  return withExpiries(inRecord, lifetimes, expiries);
+  return withSureTime(withExpiries(inRecord, lifetimes, expiries), sureMs);
+}
+
+export function withSureTime(stamp: Stamp, sureMs: number | undefined): Stamp {
+  return sureMs === undefined ? stamp : { ...stamp, sureMs };
 }
 
 /** Returns the stamp with these lifetimes and expiries in place of its own. */
@@ -142,7 +154,7 @@ export function withExpiries(stamp: Stamp, lifetimes: Stamp["lifetimes"], expiri
   if (incarnations) timed.incarnations = incarnations;
   if (lifetimes) timed.lifetimes = lifetimes;
   if (expiries) timed.expiries = expiries;
-  return timed;
+  return withSureTime(timed, stamp.sureMs);
 }
 
 function readExpiries(input: Reader, lifetimes: Stamp["lifetimes"]): number[] {
@@ -161,7 +173,8 @@ export function readIds(input: Reader, most: number): number[] {
   return ids;
 }
 
-/** Passes over an encoded stamp without decoding it. Returns false, in the middle of the stamp, if it has an expiry. */
+/** Passes over an encoded stamp without decoding it. Returns false, in the middle of the stamp, if it depends on
+ *  the time. */
 export function skipStamp(input: Reader): boolean {
   input.uint();
   input.uint();
@@ -170,7 +183,7 @@ export function skipStamp(input: Reader): boolean {
   if (flags & WITH_REASON) input.pass();
   if (flags & WITH_INCARNATIONS) for (let left = input.count(1); left > 0; left--) input.uint();
   if (flags & WITH_LIFETIMES) for (let left = input.count(1); left > 0; left--) input.uint();
-  return (flags & WITH_EXPIRIES) === 0;
+  return flags < WITH_EXPIRIES;
 }
 
 function malformed(): InputError {

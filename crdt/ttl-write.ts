@@ -26,6 +26,8 @@ type Planned = ReturnType<typeof planWrite>;
 export interface RecordPlan extends Planned {
   /** For the stamp of the added values (`withLifetimes`). */
   readonly lifetimes?: readonly Lifetime[];
+  /** For that stamp, too: a time that had certainly passed, if expired values stay in the row. */
+  readonly sureMs?: number | undefined;
   /** The plan of a second entry right after the first. An edit of a document needs that entry, because the edit extends
    *  all dots that its own entry removes. */
   readonly apart?: Planned;
@@ -77,13 +79,16 @@ export function planRecord(
   const draft = { ttl, seen, plan, shown, expiries: life?.expiries ?? NO_EXPIRIES, beginsLifetime };
   const effect = effectOf(draft);
   const { lifetimes, change } = effect;
-  const more = life ? planOldCells(life, draft, effect) : { adds: [], removes: [] };
+  const expired = life && shown !== life.values ? classifyExpired(life, shown, ttl) : NOTHING_EXPIRED;
+  if (expired.isFull && plan.adds.length > 0) throw new TooManyLives();
+  const more = life ? planOldCells(life, draft, effect, expired) : { adds: [], removes: [] };
   if (change) more.adds.unshift(change);
   const { adds, removes } = plan;
-  if (more.adds.length + more.removes.length === 0) return { adds, removes, lifetimes };
+  const sureMs = expired.waiting.length > 0 && expired.sureMs > 0 ? Math.floor(expired.sureMs) : undefined;
+  if (more.adds.length + more.removes.length === 0) return { adds, removes, lifetimes, sureMs };
   if (adds.some(({ content }) => content.kind === "document"))
-    return { adds, removes, lifetimes, apart: { adds: more.adds, removes: distinctDots(more.removes) } };
-  return { adds: [...adds, ...more.adds], removes: distinctDots([...removes, ...more.removes]), lifetimes };
+    return { adds, removes, lifetimes, sureMs, apart: { adds: more.adds, removes: distinctDots(more.removes) } };
+  return { adds: [...adds, ...more.adds], removes: distinctDots([...removes, ...more.removes]), lifetimes, sureMs };
 }
 
 function effectOf(draft: Draft): Effect {
@@ -143,10 +148,8 @@ function changeOf(lifetimes: readonly ValueId[], endMs: number, writtenBeforeMs:
 }
 
 /** What becomes of the row's expired values and of its expiry cells. */
-function planOldCells(life: Life, draft: Draft, effect: Effect): Planned {
-  const { ttl, plan, shown } = draft;
-  const expired = shown === life.values ? NOTHING_EXPIRED : classifyExpired(life, shown, ttl);
-  if (expired.isFull && plan.adds.length > 0) throw new TooManyLives();
+function planOldCells(life: Life, draft: Draft, effect: Effect, expired: Expired): Planned {
+  const { ttl, plan } = draft;
   // A client that names an expired value has read it at another node, whose clock may be right.
   const removed = new Set([...plan.removes, ...expired.gone].map(dotKey));
   const isChanged = (value: Cell): boolean => lifetimeIdsOf(value).some((id) => effect.changed.includes(id));

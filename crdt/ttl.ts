@@ -1,7 +1,7 @@
 import type { Summarizer } from "./blocks.ts";
 import { type Dot, dotKey } from "./dot.ts";
 import { type DotLife, endsByDots, lifeByDots, valuesByDots } from "./legacy/dot-expiry.ts";
-import { isValue, lifetimeIdsOf, writtenMsOf } from "./lifetime.ts";
+import { lifetimeIdsOf, writtenMsOf } from "./lifetime.ts";
 import { NEVER, type Phase } from "./phases.ts";
 import { type Cell, EMPTY_ROW, filterRow, findCells, hasKind, largeCells, type Row, withoutCells } from "./row.ts";
 import { isTtlChange, lastEndOf, type TtlChange, ValueExpiries } from "./value-expiries.ts";
@@ -128,14 +128,13 @@ export function valuesOf(row: Row): Row {
   return valuesByDots(withoutCells(row, findCells(row, "expiry").filter(isTtlChange)));
 }
 
-/** The values that can be in conflict. A value that had expired when the newest value was written is not among them.
- *  No clock is read, so the result is the same on all nodes. */
+/** The values that can be in conflict. A value that had certainly expired when another was written is not among
+ *  them. No clock is read, so the result is the same on all nodes. */
 export function coexistingValuesOf(row: Row): Row {
   const values = valuesOf(row);
   const life = expiresByLifetime(row) ? lifeOf(row) : null;
   if (!life || life.phases.filter((phase) => phase.row.cells.size > 0).length < 2) return values;
-  let newestMs = 0;
-  for (const cell of values.cells.values())
-    if (isValue(cell) && !cell.stamp.suspect) newestMs = Math.max(newestMs, cell.stamp.hlc.ms);
-  return filterRow(values, (value) => life.expiries.endOf(value) > newestMs);
+  let sureMs = 0;
+  for (const { stamp } of values.cells.values()) sureMs = Math.max(sureMs, stamp.sureMs ?? 0);
+  return sureMs === 0 ? values : filterRow(values, (value) => life.expiries.endOf(value) > sureMs);
 }

@@ -27,6 +27,7 @@ import {
   withIncarnations,
   withLifetimes,
   withoutHidden,
+  withSureTime,
 } from "../../crdt/index.ts";
 import { Replica } from "../../crdt/replicas.test-kit.ts";
 import { project } from "../../src/core/conflicts/projection.ts";
@@ -67,10 +68,16 @@ class Node {
   write(nowMs: number, ops: readonly Op[], wish: Partial<LifeWish> = {}): this {
     const { actor, state } = this.replica;
     const ttl = { nowMs, sure: unsure, ...wish };
-    const { adds, removes, lifetimes = [] } = planRecord(withoutHidden(this.row), ops, "blind", actor, this.level, ttl);
+    const {
+      adds,
+      removes,
+      lifetimes = [],
+      sureMs,
+    } = planRecord(withoutHidden(this.row), ops, "blind", actor, this.level, ttl);
     const first = state.vector.seq(actor) + 1;
     const id = () => idOfDot({ actor, seq: first });
-    const bare = { hlc: { ms: nowMs + this.aheadMs, counter: first }, author: "", suspect: false };
+    const hlc = { ms: nowMs + this.aheadMs, counter: first };
+    const bare = withSureTime({ hlc, author: "", suspect: false }, sureMs);
     const incarnations = needsIncarnations(adds) ? incarnationsAfter(this.#shown(nowMs), id) : undefined;
     const stamp = withLifetimes(incarnations ? withIncarnations(bare, incarnations) : bare, adds, lifetimes, id);
     const entry = { actor, first, bucket: "b", key: "k", adds, removes, stamp };
@@ -193,8 +200,15 @@ describe("a PUT with a TTL", () => {
   });
 
   it("is in no conflict with the PUT that follows its end", () => {
-    const eu = new Node("eu").write(0, put("old"), { endMs: 60 }).write(60, put("new"));
+    const sure = () => ({ nowMs: 60, removableMs: -NEVER });
+    const eu = new Node("eu").write(0, put("old"), { endMs: 60 }).write(60, put("new"), { sure });
     expect([eu.row.cells.size, coexistingValuesOf(eu.row).cells.size]).toEqual([2, 1]);
+  });
+
+  it("is in conflict with a concurrent PUT whose clock is past its end", () => {
+    const [eu, us] = [new Node("eu"), Object.assign(new Node("us"), { aheadMs: 1_000 })];
+    sync(eu.write(0, put("a"), { endMs: 60 }), us.write(0, put("b")));
+    expect(coexistingValuesOf(eu.row).cells.size).toBe(2);
   });
 });
 

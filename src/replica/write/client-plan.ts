@@ -36,6 +36,7 @@ export interface Plan extends Changes {
   /** The changes that need a second entry, right after the first (`planRecord`). */
   readonly apart?: Changes;
   readonly lifetimes?: readonly Lifetime[];
+  readonly sureMs?: number | undefined;
 }
 
 export interface PlannedWrite {

@@ -10,6 +10,7 @@ import {
   observeHlc,
   type Stamp,
   withLifetimes,
+  withSureTime,
 } from "../../../crdt/index.ts";
 import { withDates } from "../../core/conflicts/offline-timestamps.ts";
 import { mustReachCounts } from "../../core/conflicts/redis-numbers.ts";
@@ -114,7 +115,7 @@ function entryOf(batch: Transaction, working: WorkingRow, request: ClientWrite, 
 function stampFor(
   batch: Transaction,
   working: WorkingRow,
-  { adds, lifetimes }: Plan,
+  { adds, lifetimes, sureMs }: Plan,
   author: Author,
   request: ClientWrite,
 ): Stamp {
@@ -124,7 +125,7 @@ function stampFor(
   const stamp = stampInRecord(batch, working, author.stampOf(floor), adds, author, request);
   if (!lifetimes) return stamp;
   const next = { actor: author.actor, seq: nextSeq(batch, working, author.actor) };
-  return withLifetimes(stamp, adds, lifetimes, () => idOfWrite(request, next));
+  return withLifetimes(withSureTime(stamp, sureMs), adds, lifetimes, () => idOfWrite(request, next));
 }
 
 /** Adds what other nodes need to trace the request, to recognize its duplicates, and to apply it in order. */

@@ -284,7 +284,9 @@ test("a delete leaves no part of a record that its node can see to be broken, an
     expect(await said(team.admin("DELETE /v1/kv/app/seen", undefined, stale))).toBe("409 partial-delete");
     expect(await team.must("GET /v1/kv/app/seen")).toEqual({ ...BOBS, approvedBy: "cy" });
     // A TTL leaves no part, because it also applies to the field that its writer hasn't seen.
-    expect((await bob("POST /v1/ops/app/seen?ttl=1h", { ops: [] }, stale)).headers.get("starling-expires")).not.toBeNull();
+    expect(
+      (await bob("POST /v1/ops/app/seen?ttl=1h", { ops: [] }, stale)).headers.get("starling-expires"),
+    ).not.toBeNull();
     expect(await said(bob("DELETE /v1/kv/app/seen", undefined, await contextOf("seen")))).toBe("ok");
 
     c.cutRegion("us");

@@ -1,5 +1,5 @@
 import type { Cell, DotKey, DuplicatedValue, Duplicates, Row } from "../../../crdt/index.ts";
-import { dotKey, EMPTY_ROW, onceOf } from "../../../crdt/index.ts";
+import { dotKey, EMPTY_ROW, mayExpire, onceOf } from "../../../crdt/index.ts";
 import { readJournalRecord } from "../../../src/replica/write/conflict-journal.ts";
 import type { JournalRecord } from "../../../src/storage/store.ts";
 import type { DiskState, Written } from "./disk-state.ts";
@@ -19,7 +19,7 @@ export function journalGap(
   const before = onceOf(rows.get(id) ?? EMPTY_ROW);
   if (before.cells.size < 2) return [];
   // What ends goes without a record.
-  if ([...before.cells.values()].some(({ content }) => content.kind === "expiry")) return [];
+  if (mayExpire(before)) return [];
   const missing = without(before.cells.keys(), after.cells);
   if (missing.length === 0) return []; // most changes: no need to know what conflicts
   const writes = commit.writes.filter(({ key }) => keyId(key) === id);
