@@ -233,6 +233,13 @@ describe("a reset", () => {
     expect([eu.shows(2), isPresent(eu.row), garbageIn(eu.row).hidden.length]).toEqual([[null], false, 1]);
   });
 
+  it("of an earlier level shows by itself, also after a second reset", () => {
+    const [eu, us] = sharing(increment(5));
+    us.level = levelWith("valueIds");
+    sync(eu.write(1, DELETE), us.write(1, RESET));
+    expect(eu.write(2, RESET).shows(3)).toEqual([0]);
+  });
+
   it("alone leaves a counter of 0", () => {
     const [eu] = sharing(increment(5));
     expect(eu.write(1, RESET).write(2, RESET).shows(3)).toEqual([0]);

@@ -23,6 +23,7 @@ import { ofTheRemovals } from "./of-the-removals.ts";
 import { NOT_EXPRESSIBLE, ofTheModel, ofTheRules } from "./of-the-rules.ts";
 import { ofTheShares } from "./of-the-shares.ts";
 import { ofTheStore } from "./of-the-store.ts";
+import { ofTheTtls } from "./of-the-ttls.ts";
 import { ofTheKernel, ofTheTypes } from "./of-the-types.ts";
 import { ofTheUpkeep } from "./of-the-upkeep.ts";
 import { ofTheVectors } from "./of-the-vectors.ts";
@@ -38,6 +39,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...ofTheUpkeep,
   ...ofTheLargeRows,
   ...ofThePages,
+  ...ofTheTtls,
   ...ofTheVectors,
   ...ofTheWatermarks,
   ...ofTheDocuments,

@@ -24,7 +24,7 @@ export const ofTheFolds: readonly Mutant[] = [
     "holdExactly([fold], countsBefore(shown, path, fold))",
     "true",
   ]),
-  plan("fold-escapes-ttl", rule(/after a TTL/), [' && !hasKind(row, "expiry");', ";"]),
+  plan("fold-escapes-ttl", rule(/after a TTL/), [" && !mayExpire(row);", ";"]),
   plan("fold-splits-duplicates", rule(/separate the copies/), ["=> separates(fold, duplicates)", "=> false"]),
   plan("fold-drops-newer-sums", rule(/keeps the value/), ["if (runs.length > 0) adds", "if (false) adds"]),
   plan("fold-removes-newer-resets", rule(/leaves a reset/), ["&& ranges.every(isOld)", "&& ranges.some(isOld)"]),

@@ -28,7 +28,7 @@ const ofEnds: readonly Mutant[] = [
     "promise-undo-forgets-ends",
     drawn(1373),
     ["?? Number.POSITIVE_INFINITY) > nowMs);", "?? Number.POSITIVE_INFINITY) > 0 * nowMs);"],
-    ["untilMs === undefined ? {} : { life: { untilMs } }", "untilMs === undefined ? {} : {}"],
+    ["untilMs === undefined ? null : { untilMs }", "null"],
   ),
 ];
 

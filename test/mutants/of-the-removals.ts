@@ -92,10 +92,7 @@ export const ofTheRemovals: readonly Mutant[] = [
     "whyNotSplit(fields, before, after, read)",
     "null",
   ]),
-  carried("move-keeps-one-incarnation", example(/created twice/), [
-    "incarnations ? withIncarnations(last, incarnations) : last",
-    "last",
-  ]),
+  carried("move-keeps-one-incarnation", example(/created twice/), ["stampForAll(cells, last)", "last"]),
   carried("move-forgets-copies", written(/move-forgets-copies$/), [
     "duplicatedRangesOf(cells, stored.copies?.counts.filter(isHere) ?? [])",
     "[]",
@@ -128,10 +125,11 @@ export const ofTheRemovals: readonly Mutant[] = [
     ],
   ),
   checks("cancelled-sum-counts-as-left", example(/a reset has cancelled/), ["...resets.flatMap(rangesIn)", ""]),
-  inFile("crdt/counter.ts")("second-reset-removes-counter", example(/a second reset/), [
-    ' || content.kind === "reset";',
-    ";",
-  ]),
+  inFile("crdt/counter.ts")(
+    "second-reset-removes-counter",
+    { tests: "test/crdt/lifetimes.test.ts", named: /by itself/ },
+    [' || content.kind === "reset";', ";"],
+  ),
   dependents("condition-ignores-refused-edit", written(/condition-ignores-refused-edit$/), ["later.onlyIf ||", ""]),
   inFile("src/client/offline/journal.ts")("sent-edit-ignores-lost-one", written(/sent-edit-ignores-lost-one$/), [
     "sent?.isNamed ||",

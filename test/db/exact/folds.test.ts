@@ -17,6 +17,8 @@ const folding = (lagMs: number) => (): Tuning => ({ folding: { lagMs, leastSums:
 function inScene(run: (scene: Scene, c: SimCluster) => Promise<void>, more: Partial<SimClusterOptions> = {}) {
   const whole = async (c: SimCluster): Promise<void> => {
     await founded(c);
+    // Nodes start in any order. The first count must end the run of eu1, so a later run must exist.
+    await new Scene(c).restart("us1");
     await run(new Scene(c), c);
   };
   return inCluster(1, whole, { nodes: nodesIn(REGIONS), tuning: folding(0), ...more });

@@ -20,7 +20,10 @@ it("files and unfinished uploads outlast a resharding", () =>
     const keys = ["k", "l", "m"];
     for (const key of keys) await us.attach(`box/${key}`, "a", content(key));
     const begin = async (key: string): Promise<string> => {
-      expect(await us.part(`box/${key}`, "a", 0, content(key))).toBe("204");
+      const upload = (): Promise<string> => us.part(`box/${key}`, "a", 0, content(key));
+      // While the shards switch, a client is told to try again.
+      const first = await upload();
+      expect(first === "503 moved" ? await c.kernel.sleep(1_000).then(upload) : first).toBe("204");
       return key;
     };
     const finish = async (key: string): Promise<void> => {

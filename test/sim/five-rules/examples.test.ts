@@ -353,7 +353,7 @@ example("`again` gives nothing back while the sale is listed", [stock(9)], BOTH_
   await s.ada.copy.refused[1]?.again();
 });
 
-example("a second reset leaves the counter at 0", [note("a"), milk(4)], "{note:a,milk:0}", async (s) => {
+example("resets don't bring a deleted counter back", [note("a"), milk(4)], "{note:a}", async (s) => {
   await s.edit(s.ada, (it) => it.milk.reset());
   await s.write("eu1", { op: "removeField", field: "milk" });
   await s.c.kernel.sleep(60_000);

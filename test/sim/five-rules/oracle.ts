@@ -95,6 +95,16 @@ function isUnseenReset({ op, view }: Write): boolean {
   return op.op === "reset" && !view?.shown.some((write) => write.op.field === op.field);
 }
 
+/** True if a reset and a concurrent delete have seen the same count. The rules then allow both a counter of 0 and none: the 0 stays only
+ *  if the reset's node couldn't tell that the counts were deleted. test/sim/serial-order checks the case in which it can. */
+export function resetMeetsDelete(history: History): boolean {
+  const removals = [...history].filter(({ write }) => ["drop", "delete"].includes(write.op.op));
+  const resets = [...history].filter(({ write }) => write.op.op === "reset");
+  return resets.some((reset) =>
+    removals.some(({ saw }) => !saw.has(reset.write) && [...reset.saw].some((count) => saw.has(count))),
+  );
+}
+
 export function seenAt(op: Op, known: readonly Write[]): Set<Write> {
   return new Set(known.filter((other) => takesAway(op, other)));
 }

@@ -17,6 +17,7 @@ import {
   onlyRemoves,
   type Reason,
   reasonsFor,
+  resetMeetsDelete,
   seenAt,
   type Taking,
   takingOf,
@@ -520,7 +521,9 @@ class Schedule {
     const expected = textOf("shown" in of ? of : viewOf(of));
     if (shown === expected || this.#unjudged.has(key)) return;
     const withoutCounters = (text: string): string => text.replace(/,"[ck]":-?\d+/g, "");
-    if (!this.#doubled.has(key) || withoutCounters(shown) !== withoutCounters(expected))
+    const all = new Set(Object.values(this.#at).flatMap((histories) => [...histories[key]]));
+    const lacksZero = shown === expected.replace(',"c":0', "") && resetMeetsDelete(all);
+    if (!lacksZero && (!this.#doubled.has(key) || withoutCounters(shown) !== withoutCounters(expected)))
       this.#check(false, `${where} shows ${shown} in ${key}, and not ${expected}`);
     this.#unjudged.add(key);
   }

@@ -1,0 +1,20 @@
+// Mistakes in the rules of TTLs (crdt/ttl.ts).
+
+import { inFile, type Mutant } from "./mutant.ts";
+
+const rule = (named: RegExp) => ({ tests: "test/crdt/lifetimes.test.ts", named });
+const expiries = inFile("crdt/value-expiries.ts");
+const write = inFile("crdt/ttl-write.ts");
+
+export const ofTheTtls: readonly Mutant[] = [
+  expiries("ttl-takes-later-writes", rule(/accepted after its end/), [
+    "writtenMs < change.content.scope.writtenBeforeMs",
+    "writtenMs >= 0",
+  ]),
+  write("ttl-misses-values-from-the-future", rule(/stamps are later/), [
+    "writtenMsOf(value) + 1",
+    "0 * writtenMsOf(value)",
+  ]),
+  write("ttl-revives-expired-values", rule(/bring back an expired/), ["...dotsOf(revived), ", ""]),
+  write("ttl-changes-pile-up", rule(/bounded row/), [".slice(0, WAITING_CHANGES_MAX)", ""]),
+];
