@@ -1,7 +1,7 @@
 import { dotKey } from "./dot.ts";
 import type { Add } from "./entry.ts";
 import { INCARNATIONS_MAX, type Stamp, withExpiries, withIncarnations } from "./hlc.ts";
-import { incarnationsAfter, needsIncarnations, UNNAMED } from "./incarnation.ts";
+import { incarnationsAfter, UNNAMED } from "./incarnation.ts";
 import { NEVER } from "./phases.ts";
 import { type Cell, EMPTY_ROW, idOf } from "./row.ts";
 import type { ValueId } from "./value-id.ts";
@@ -9,7 +9,7 @@ import type { ValueId } from "./value-id.ts";
 // How a value's stamp stores its lifetimes (ttl.ts). A lifetime is nearly always the record's incarnation
 // (incarnation.ts), and a stamp then doesn't repeat the id. The two differ after a write of the whole record. Such a
 // write has its own TTL, so it begins a lifetime. But the record stays the same for a device's `onlyIf`, so its
-// incarnation continues.
+// incarnation continues. A document has no incarnation, so its edits always store their lifetimes.
 
 export interface Lifetime {
   readonly id: ValueId;
@@ -69,8 +69,8 @@ export function withLifetimes(
   const ends = lifetimes.map(({ endMs }) => endMs);
   if (ends.some((endMs) => endMs !== first.endMs)) return withExpiries(stamp, idsOf(lifetimes), ends);
   const expiries = first.endMs === NEVER ? undefined : [first.endMs];
-  // A new register needs no id. Documents all have the unnamed lifetime, which keeps their many edits small.
-  if (first.id === NEW_LIFETIME && !needsIncarnations(adds)) return withExpiries(stamp, undefined, expiries);
+  if (first.id === NEW_LIFETIME && adds.filter(isValue).every(isWholeValue))
+    return withExpiries(stamp, undefined, expiries);
   const ids = first.id === NEW_LIFETIME ? [idOfWrite()] : idsOf(lifetimes);
   const implied = stamp.incarnations ?? (adds.some(isWholeValue) ? [] : UNNAMED);
   const isImplied = ids.length === implied.length && ids.every((id, at) => id === implied[at]);

@@ -103,6 +103,8 @@ function effectOf(draft: Draft): Effect {
     const lifetimes = joinLifetimes(ttl.repeats.flatMap((value) => expiries.lifetimesOf(value)));
     return unchanged(ttl.endMs === undefined && lifetimes.length > 0 ? lifetimes : withEnd(lifetimes));
   }
+  // A delete gives no TTL to concurrent operations, not even the bucket's default.
+  if (beginsLifetime && draft.plan.adds.length === 0) return unchanged(own);
   if (wished === undefined) return unchanged(beginsLifetime ? own : running(expiries.lifetimesIn(shown), ttl));
   const affected = affectedBy(draft);
   const before = running(expiries.lifetimesIn(affected), ttl);

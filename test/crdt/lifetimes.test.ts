@@ -153,6 +153,18 @@ describe("a change of the TTL", () => {
     expect(eu.shows(59, 60)).toEqual([3, null]);
   });
 
+  it("doesn't apply to a document that is created after a concurrent delete", () => {
+    const edit: Op[] = [{ path: [], slot: { op: "edit", engine: "yjs", update: Uint8Array.of(1) } }];
+    const [eu, us] = sharing(edit);
+    sync(eu.write(1, [], { endMs: 60 }), us.write(1, DELETE));
+    expect(lifeOf(eu.write(2, edit).row)?.lasting.cells.size).toBe(1);
+  });
+
+  it("is not written by a delete in a bucket with a default TTL", () => {
+    const [eu] = sharing(add("a"), { firstEndMs: 60 });
+    expect(eu.write(1, DELETE, { firstEndMs: 61 }).row.cells.size).toBe(0);
+  });
+
   it("leaves a bounded row while an owner is unreachable, and nothing afterwards", () => {
     const eu = new Node("eu");
     for (let ms = 0; ms < 5_000; ms += 10) eu.write(ms, increment(1)).write(ms, [], { endMs: ms + 5 });

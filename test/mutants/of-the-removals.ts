@@ -61,10 +61,7 @@ export const ofTheRemovals: readonly Mutant[] = [
     "{ idle, vectors: this.#vectors() }",
     "{ idle, vectors: round.vectors }",
   ]),
-  carried("move-drops-tombstones", written(/move-drops-tombstones$/), [
-    "[...values, ...tombstonesOf(stored)]",
-    "values",
-  ]),
+  carried("move-drops-tombstones", written(/move-drops-tombstones$/), [", ...tombstonesOf(stored)]", "]"]),
   carried("move-gives-new-ids", written(/move-gives-new-ids$/), ["id: idOf(cell) }", "id: idOf(cell) + 1 }"]),
   checks("no-incarnation", written(/no-incarnation$/), ["if (!incarnations) return null;", "return null;"]),
   inFile("crdt/incarnation.ts")("inherits-one-incarnation", written(/inherits-one-incarnation$/), [
