@@ -182,7 +182,7 @@ function heldIn(shares: readonly Share[]): Held[] {
       up,
       waiting,
     };
-    if (share.outranked) return [{ ...held, isOutranked: true }];
+    if (share.outranked) return [{ ...held, isOutranked: true, hasTransfers: share.moves.size > 0 }];
     if (!awaitsOpening(share)) return [held];
     const latest = share.cells.find(({ content }) => content.kind === "share" && content.version === share.version);
     return [{ ...held, unopened: { down: share.unopened.down, up: share.unopened.up, dot: latest?.dot ?? name } }];

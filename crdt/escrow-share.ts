@@ -312,6 +312,8 @@ export interface Held {
   readonly unopened?: Rights & { readonly dot: Dot };
   /** Set if the share belongs to a concurrent creation whose initial stock doesn't count. */
   readonly isOutranked?: true;
+  /** Only for such a share: true if it has given or received rights. A duplicate of the first creation can receive them. */
+  readonly hasTransfers?: boolean;
 }
 
 export interface GivenSince extends Rights {

@@ -1,6 +1,7 @@
 import { createHash } from "node:crypto";
 import { describe, expect, it } from "vitest";
 import {
+  type Cell,
   closeRow,
   coexistingValuesOf,
   decodeEntry,
@@ -236,6 +237,24 @@ it.each(seedsFor("lifetimes", { gate: 4, all: 20 }))("a large row expires as a s
     const phasesOf = (row: Row) => lifeOf(row)?.phases.map(({ untilMs, row: { cells } }) => [untilMs, cells.size]);
     if (largeCells(large)) expect(phasesOf(large)).toEqual(phasesOf({ ...large, cells: new Map(large.cells) }));
   }
+});
+
+it("a write to a large record with a TTL reads few of its values", () => {
+  const eu = new Node("eu").write(0, add(...Array.from({ length: 20_000 }, (_, at) => `${at}`)));
+  const read = new Set<string>();
+  const watched = [...eu.write(1, [], { endMs: 60 }).row.cells].map(([key, { stamp, ...cell }]) => {
+    const onRead = { get: () => read.add(key) && stamp, enumerable: true };
+    return [key, Object.defineProperty(cell, "stamp", onRead) as Cell] as const;
+  });
+  const row = closeRow({ cells: new Map(watched), stubs: new Map() });
+  const write = () => {
+    planRecord(row, add("new"), "blind", eu.replica.actor, LEVEL_KNOWN, { nowMs: 2, endMs: 70 });
+    expect(endsOf(row)).toEqual([60]);
+  };
+  write();
+  read.clear();
+  write();
+  expect(read.size).toBeLessThan(2_000);
 });
 
 describe("a reset", () => {

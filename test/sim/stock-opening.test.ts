@@ -4,7 +4,8 @@ import { createAndSell } from "./stock-opening.ts";
 
 /** More: OPENING_SEEDS=2000 npx vitest run test/sim/stock-opening.test.ts */
 const SEEDS = seedsFor("stock-opening", {
-  regression: [1, 2, 3],
+  // In the last seed, nodes whose creations were outranked took the stock from each other without end.
+  regression: [1, 2, 3, 589_556],
   gate: 8,
   all: 60,
   campaign: process.env.OPENING_SEEDS,

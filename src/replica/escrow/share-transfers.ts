@@ -309,7 +309,7 @@ export class EscrowTransfers {
     if (isNew && !this.#options.pipeline.runs.isLevel()) return;
     for (const side of SIDES) {
       const has = sumOf(own, side);
-      if (isNew && own.some(({ isOutranked }) => !isOutranked) && has >= 0n) continue;
+      if (isNew && own.some(({ isOutranked, hasTransfers }) => !isOutranked || hasTransfers) && has >= 0n) continue;
       const unconfirmed = this.exchange.unconfirmed(counter, held, side);
       const target = this.exchange.target(counter, held, side);
       if (unconfirmed.length > 0 && 2n * (has - sumOf(unconfirmed, side)) < target)

@@ -3,6 +3,9 @@ import { seedsFor } from "../../seed.ts";
 import { judgeLimiter, type Outage, type Step } from "./limiter-history.ts";
 import { type LimiterCounts, runLimiters } from "./limiters.ts";
 
+// Seeds 173545 and 173932 fail. After a partition, a node receives an increment before the TTL that a third node has
+// set, counts after that TTL's end, and the key stays (docs/protocols/redis.md). The checker allows only the case in
+// which the partition itself falls between the increment and its TTL.
 const campaign = process.env.LIMITER_SEEDS;
 const results: LimiterCounts[] = [];
 
