@@ -39,7 +39,8 @@ async function expectValues(w: World, key: Key, ends: ReadonlyMap<number, number
   const view = await w.read(pick(w.c.names, w.rng), key);
   w.check(String(view.ids) === String(ids), key.name, `the values are [${view.ids}], and not [${ids}]`);
   if (ids.length === 0) return;
-  const end = Math.max(...view.winners.map((id) => ends.get(id) ?? 0));
+  // A map no longer reads the same once its first field has expired.
+  const end = Math.min(...view.winners.map((id) => ends.get(id) ?? 0));
   w.check(view.end === end, key.name, `the reported expiry is ${w.label(view.end)}, and not ${w.label(end)}`);
 }
 
@@ -184,7 +185,7 @@ function checkAgeing(w: World, key: Key, before: View, after: View): void {
     "a value has come back without a write",
   );
   if (before.ids.length === 0) return;
-  const stays = before.winners.some((id) => after.ids.includes(id));
+  const stays = before.winners.every((id) => after.ids.includes(id));
   w.check(stays === before.end >= w.now, key.name, `the reported expiry ${w.label(before.end)} was wrong`);
   w.check(
     String(after.winners) !== String(before.winners) || after.end === before.end,
