@@ -271,6 +271,11 @@ describe("a reset", () => {
     expect(eu.write(2, RESET).shows(3)).toEqual([0]);
   });
 
+  it("whose counts haven't arrived shows by itself, also after a second reset", () => {
+    const [eu] = sharing([{ path: [], slot: { op: "reset", leavesDot: true } }]);
+    expect(eu.write(1, RESET).shows(2)).toEqual([0]);
+  });
+
   it("alone leaves a counter of 0", () => {
     const [eu] = sharing(increment(5));
     expect(eu.write(1, RESET).write(2, RESET).shows(3)).toEqual([0]);
