@@ -15,6 +15,9 @@ const REGRESSION_SEEDS: readonly number[] = [
   710_088, // garbage collection wrote an entry while the final check was reading
 ];
 
+// Seed 800144 fails, and joins the list once its fault is fixed. A node that was away for longer than the history catches
+// up from a snapshot, compacts a deleted document, and keeps a concurrent edit without the part that the edit extends.
+
 /** More: SIM_SEEDS=2000 npx vitest run test/sim/seeds */
 const SMALL_SEEDS = seedsFor("simulator", {
   regression: REGRESSION_SEEDS,
