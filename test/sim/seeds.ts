@@ -13,10 +13,8 @@ const REGRESSION_SEEDS: readonly number[] = [
   627_223, // the final check didn't wait for an entry of garbage collection
   627_250, // a snapshot left out a receipt whose log entry had been cut
   710_088, // garbage collection wrote an entry while the final check was reading
+  800_144, // an open, deleted document ignored a part that this node had written and that repair brought back
 ];
-
-// Seed 800144 fails, and joins the list once its fault is fixed. A node that was away for longer than the history catches
-// up from a snapshot, compacts a deleted document, and keeps a concurrent edit without the part that the edit extends.
 
 /** More: SIM_SEEDS=2000 npx vitest run test/sim/seeds */
 const SMALL_SEEDS = seedsFor("simulator", {

@@ -94,7 +94,7 @@ export interface TransactionContext {
 export interface Edit {
   readonly place: KeyLocation;
   readonly part: Part;
-  /** This node has written it for another replica, and not for an editor. */
+  /** The edit comes from another replica, by a move or by repair, and not from an editor at this node. */
   isCarried?: true;
 }
 
