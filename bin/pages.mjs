@@ -66,6 +66,7 @@ const ofExamples = await bundle(
       "react/jsx-runtime": "preact/compat/jsx-runtime",
       "react-dom/client": "preact/compat/client",
       react: "preact/compat",
+      "starlingdb/app": from("src/client/app/index.ts"),
       "starlingdb/client/offline/react": from("src/client/offline/react.ts"),
       "starlingdb/client/offline": from("src/client/offline/index.ts"),
       "starlingdb/client/react": from("src/client/react.ts"),

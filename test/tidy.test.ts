@@ -194,7 +194,7 @@ describe("what a reader relies on", () => {
 
   it("no source file is there that nothing leads to", () => {
     const entries = product.filter(({ path }) =>
-      /^(?:src\/main|crdt\/index|gossip\/index|gossip\/drivers\/pool|src\/client\/(?:offline\/(?:\w+\/|test-kit\/)?)?(?:index|react|preload|sign-out)|src\/api\/console\/main)\.tsx?$/.test(
+      /^(?:src\/main|crdt\/index|gossip\/index|gossip\/drivers\/pool|src\/client\/(?:app\/|offline\/(?:\w+\/|test-kit\/)?)?(?:index|react|preload|sign-out)|src\/api\/console\/main)\.tsx?$/.test(
         path,
       ),
     );

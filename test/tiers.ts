@@ -39,7 +39,11 @@ export const QUICK_BY_FOLDER: Readonly<Record<string, readonly string[]>> = {
   "src/security/pki": ["security/pki/*"],
   "src/db": ["db/{ranges,records}", "api/http/{atomic,batch,conflicts,deleting,kv,listing,session}"],
   "src/db/sql": ["db/sql/{erasing,homes,pure,queries,rules}"],
-  "src/client": ["client/{answers,repeating,tokens,values}", "client/offline/{copy,sign-out,test-kit}"],
+  "src/client": [
+    "client/{answers,repeating,tokens,values}",
+    "client/app/{client,define}",
+    "client/offline/{copy,sign-out,test-kit}",
+  ],
   "src/api/console": ["api/console/*"],
   "src/api/consul": ["api/consul/{dns-names,services-fan-out}"],
   "src/api/editors": ["api/editors/{many-open,readers}"],

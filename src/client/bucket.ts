@@ -1,4 +1,5 @@
 import { changesOf } from "./changes.ts";
+import { type BucketName, type Codec, decoded, encoded } from "./codec.ts";
 import { StarlingError } from "./errors.ts";
 import { refused, toJson } from "./json.ts";
 import { FILE_HOST, withUploads } from "./online-files.ts";
@@ -34,7 +35,8 @@ function checkOneCondition(earlier: Draft, { ifMatch, ifNoneMatch }: ReturnType<
 }
 
 /** @param editTtl the TTL of the whole edit, which doesn't apply to the records that the edit deletes */
-function itemOf({ ops = [], ttl: itemTtl, ...item }: Draft, editTtl: string | undefined): Item {
+function itemOf({ ops: given = [], ttl: itemTtl, ...item }: Draft, editTtl?: string, codec?: Codec): Item {
+  const ops = encoded(codec, item.key, given);
   const ttl = itemTtl ?? editTtl;
   checkTtl(ttl);
   if (!ops.some(({ op }) => op === "delete")) return { action: "ops", ...item, ops, ...(ttl && { ttl }) };
@@ -43,14 +45,14 @@ function itemOf({ ops = [], ttl: itemTtl, ...item }: Draft, editTtl: string | un
   return { action: "delete", ...item };
 }
 
-export function bucketOf(transport: Transport, bucket: string): unknown {
-  const name = encodeURIComponent(bucket);
-  const changes = (options: ChangesOptions = {}): ReturnType<typeof changesOf> => changesOf(transport, bucket, options);
+export function bucketOf(transport: Transport, name: BucketName): unknown {
+  const { bucket } = name;
+  const changes = (options: ChangesOptions = {}): ReturnType<typeof changesOf> => changesOf(transport, name, options);
   return {
-    source: () => ({ bucket, options: transport.options }),
+    source: () => ({ ...name, options: transport.options }),
     at: (key: string, ...more: unknown[]) => {
       checkNoMore(more);
-      return new Record(transport, bucket, key);
+      return new Record(transport, name, key);
     },
     edit: async (change: Change, given: WriteOptions = {}) => {
       const { ttl, ...options } = checkObject(given);
@@ -80,7 +82,7 @@ export function bucketOf(transport: Transport, bucket: string): unknown {
           }),
         FILE_HOST,
       );
-      const items = drafts.map((draft) => itemOf(draft, ttl));
+      const items = drafts.map((draft) => itemOf(draft, ttl, name.codec));
       const hasCondition = items.some((item) => item.ifMatch ?? item.ifNoneMatch);
       const request = {
         method: "POST",
@@ -98,7 +100,7 @@ export function bucketOf(transport: Transport, bucket: string): unknown {
         ),
       );
     },
-    getAll: (keys: readonly string[], options?: ReadOptions) => getAll(transport, bucket, keys, options),
+    getAll: (keys: readonly string[], options?: ReadOptions) => getAll(transport, name, keys, options),
     entries: (prefix?: string, options?: ReadOptions) => entriesOf(transport, name, prefix, options),
     changes,
     watch: (prefix: string, onChange: () => void, options: object = {}) => {
@@ -116,17 +118,17 @@ interface Page {
 
 async function* entriesOf(
   transport: Transport,
-  bucket: string,
+  { bucket, codec }: BucketName,
   prefix = "",
   options?: ReadOptions,
 ): AsyncGenerator<[string, unknown], void> {
   checkPrefix(prefix);
   checkListOptions(options);
-  const path = `/v1/kv/${bucket}?values&limit=1000&prefix=${encodeURIComponent(prefix)}`;
+  const path = `/v1/kv/${encodeURIComponent(bucket)}?values&limit=1000&prefix=${encodeURIComponent(prefix)}`;
   for (let next = ""; ; ) {
     const page = await transport.read({ method: "GET", path: path + next }, options);
     const { items, cursor } = (await page.json()) as Page;
-    for (const { key, value } of items) yield [key, value];
+    for (const { key, value } of items) yield [key, decoded(codec, key, value)];
     if (!cursor) return;
     next = `&cursor=${cursor}`;
   }
@@ -139,7 +141,7 @@ interface GetResult {
 
 async function getAll(
   transport: Transport,
-  bucket: string,
+  { bucket, codec }: BucketName,
   keys: readonly string[],
   options?: ReadOptions,
 ): Promise<Map<string, unknown>> {
@@ -149,7 +151,8 @@ async function getAll(
   const { results } = (await (await transport.read(request, options)).json()) as { results: readonly GetResult[] };
   const values = new Map<string, unknown>();
   for (const [i, { problem, value }] of results.entries()) {
-    if (!problem) values.set(keys[i] as string, value);
+    const key = keys[i] as string;
+    if (!problem) values.set(key, decoded(codec, key, value));
     else if (problem.status !== 404) throw new StarlingError(problem.type, problem.detail, problem.status, problem);
   }
   return values;

@@ -1,6 +1,7 @@
 // `starlingdb/client`: the client library for Node.js, browsers and workers. It needs only `fetch`.
 
 import { bucketOf } from "./bucket.ts";
+import { type DeclaredBucket, nameOf } from "./codec.ts";
 import { type Imported, type ImportOptions, type ImportRow, importRows } from "./import.ts";
 import { checkBody, checkConnectOptions, checkNoMore } from "./options.ts";
 import type { Ask, Options } from "./transport.ts";
@@ -17,7 +18,7 @@ export type * from "./types.ts";
  *  pass on `session`. */
 export class Starling {
   readonly #transport: Transport;
-  readonly #buckets = new Map<string, unknown>();
+  readonly #buckets = new Map<string | DeclaredBucket, unknown>();
 
   constructor(transport: Transport) {
     this.#transport = transport;
@@ -49,12 +50,14 @@ export class Starling {
     return importRows(this.#transport, rows, options);
   }
 
+  /** Returns a bucket of the application's declaration, which gives it its types, defaults and checks. */
+  bucket<S>(declared: DeclaredBucket<S>): Bucket<S>;
   /** Returns a bucket. The type `S` says what its keys hold; a key can be a pattern: [cart: `cart/${string}`] */
   bucket<S extends Keys<S> = { readonly [key: string]: Register<unknown> }>(name: string): Bucket<S>;
-  bucket(name: string, ...more: unknown[]): unknown {
+  bucket(name: string | DeclaredBucket, ...more: unknown[]): unknown {
     checkNoMore(more);
     // The same name always gives the same object, because React would take a new object for another bucket.
-    const bucket = this.#buckets.get(name) ?? bucketOf(this.#transport, name);
+    const bucket = this.#buckets.get(name) ?? bucketOf(this.#transport, nameOf(name));
     this.#buckets.set(name, bucket);
     return bucket;
   }

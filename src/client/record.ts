@@ -1,9 +1,11 @@
+import { type BucketName, type Codec, decoded, encoded } from "./codec.ts";
 import { checkValue, refused, toJson } from "./json.ts";
 import { merged } from "./merge.ts";
 import { download, FILE_HOST, withUploads } from "./online-files.ts";
+import type { Op } from "./op.ts";
 import { checkObject } from "./options.ts";
 import { pathOf } from "./record-path.ts";
-import { recorded, takenBy } from "./recorder.ts";
+import { type Files, recorded, takenBy } from "./recorder.ts";
 import type { Place } from "./routes.ts";
 import type { FirstToken, ReadOptions, Transport } from "./transport.ts";
 import type { AttachedFile, DownloadOptions, EditOptions, Snapshot, WriteOptions } from "./types.ts";
@@ -43,11 +45,23 @@ export class Record {
   readonly #transport: Transport;
   readonly #path: string;
   readonly #place: Place;
+  readonly #codec: Codec | undefined;
 
-  constructor(transport: Transport, bucket: string, key: string) {
+  constructor(transport: Transport, { bucket, codec }: BucketName, key: string) {
+    this.#codec = codec;
     this.#transport = transport;
     this.#place = { bucket, key };
     this.#path = pathOf(bucket, key);
+  }
+
+  #decoded(value: unknown): unknown {
+    return decoded(this.#codec, this.#place.key, value);
+  }
+
+  /** Returns the operations of an edit as they are stored, and its files. */
+  #recorded(change: Change): readonly [readonly Op[], Files] {
+    const [ops, files] = recorded(change, FILE_HOST);
+    return [encoded(this.#codec, this.#place.key, ops), files];
   }
 
   #read(query: string, options?: ReadOptions, first?: FirstToken): Promise<Response> {
@@ -82,7 +96,7 @@ export class Record {
     const value: unknown = type.includes("json") ? await response.json().catch(() => undefined) : undefined;
     if (value === undefined) return (await this.read(options)).value;
     // If the bucket's policy returns all siblings, `get` returns the latest, and `read` has the others.
-    return type === SIBLINGS_TYPE ? (value as { latest: unknown }).latest : value;
+    return this.#decoded(type === SIBLINGS_TYPE ? (value as { latest: unknown }).latest : value);
   }
 
   read(options?: ReadOptions): Promise<Snapshot<unknown>> {
@@ -101,8 +115,8 @@ export class Record {
         ? { ...more, onlyIf: more?.onlyIf === "absent" ? "absent" : snapshot }
         : more;
     const snapshot: Snapshot<unknown> = {
-      value: view.shown,
-      siblings: (view.siblings ?? []).map(({ value }) => value),
+      value: this.#decoded(view.shown),
+      siblings: (view.siblings ?? []).map(({ value }) => this.#decoded(value)),
       conflict: view.conflict ?? null,
       // A compressing proxy makes the ETag weak, and a weak ETag never matches.
       tag: exists ? (response.headers.get("etag")?.replace(/^W\//, "") ?? null) : null,
@@ -114,7 +128,8 @@ export class Record {
 
   async set(value: unknown, options?: WriteOptions, context?: string, first?: FirstToken): Promise<void> {
     checkValue(value);
-    const { body, type } = bodyOf(value);
+    const [op] = encoded(this.#codec, this.#place.key, [{ op: "assign", value }]);
+    const { body, type } = bodyOf(op?.value);
     await this.#replace(
       { method: "PUT", body, first, headers: { "content-type": type, "starling-context": context } },
       options,
@@ -135,7 +150,7 @@ export class Record {
 
   async edit(change: Change, given: EditOptions = {}): Promise<unknown> {
     const { returnsValue = true, ...options } = checkObject(given);
-    const [ops, files] = recorded(change, FILE_HOST);
+    const [ops, files] = this.#recorded(change);
     const headers = returnsValue ? {} : WITHOUT_VALUE;
     const items = [{ ...this.#place, ops, ttl: options.ttl, ...conditionOf(options.onlyIf, this.#place) }];
     const request = { method: "POST", body: toJson({ ops }), headers, needsSession: this.#transport.needs.note(items) };
@@ -147,7 +162,9 @@ export class Record {
     );
     if (!returnsValue || response.status === 204) return undefined;
     // If an edit has set bytes, the response is those bytes.
-    return response.headers.get("content-type")?.includes("json") ? response.json() : ops.at(-1)?.value;
+    return response.headers.get("content-type")?.includes("json")
+      ? this.#decoded(await response.json())
+      : ops.at(-1)?.value;
   }
 
   download(file: AttachedFile, options: DownloadOptions = {}): Promise<Response> {
@@ -155,7 +172,7 @@ export class Record {
   }
 
   async hold(from: Record, change: Change, options: WriteOptions): Promise<unknown> {
-    const [ops] = recorded(change, FILE_HOST);
+    const [ops] = from.#recorded(change);
     const { path, by } = takenBy(ops);
     const needsSession = this.#transport.needs.note([{ ...from.#place, ops }]);
     return this.#changeHold({ op: "take", counter: { ...from.#place, path }, by }, options, needsSession);

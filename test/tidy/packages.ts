@@ -167,6 +167,7 @@ export const PACKAGES: Readonly<Record<string, Package>> = {
       "src/runtime/transport/rpc.ts",
       "test/runtime/transport/rpc.test.ts",
       "test/db/schemas/compile.test.ts",
+      "test/client/app",
       "src/replica/sync/messages.ts",
       "src/replica/relay/messages.ts",
       "src/cluster/followers/member-feed.ts",

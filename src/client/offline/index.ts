@@ -1,5 +1,6 @@
 // `starlingdb/client/offline`: a part of a bucket on the device, which can be read and edited without a connection.
 
+import { type DeclaredBucket, nameOf } from "../codec.ts";
 import { refused } from "../json.ts";
 import { checkConnectOptions, checkNoMore, checkPlainOptions, checkPrefix } from "../options.ts";
 import type { Options } from "../transport.ts";
@@ -10,7 +11,7 @@ import type { OfflineStorage } from "./storage/types.ts";
 import type { Offline, OfflineOptions } from "./types.ts";
 
 export { StarlingError } from "../errors.ts";
-export type { Counter, Flag, MapOf, Register, SetOf } from "../types.ts";
+export type { Counter, Flag, MapOf, Register, SetOf, ValueOf } from "../types.ts";
 export type { Status } from "./device.ts";
 export type { OfflineStorage } from "./storage/types.ts";
 export type * from "./types.ts";
@@ -34,13 +35,15 @@ export async function openOffline<S>(bucket: NamedBucket<S>, options: OpenOption
 /** The same as `connect` of `starlingdb/client`, for applications that use buckets only through `openOffline`. They need not load
  *  the rest of the client. */
 export function connect(options: Pick<Options, "nodes" | "token" | "timeoutMs" | "headers" | "fetch">): {
+  bucket<S>(declared: DeclaredBucket<S>): NamedBucket<S>;
   bucket<S extends Keys<S> = { readonly [key: string]: Register<unknown> }>(name: string): NamedBucket<S>;
 } {
   checkConnectOptions(options);
   return {
-    bucket(bucket, ...more: unknown[]) {
+    bucket(given: string | DeclaredBucket, ...more: unknown[]) {
       checkNoMore(more);
-      return { source: () => ({ bucket, options }) };
+      const source = { ...nameOf(given), options };
+      return { source: () => source };
     },
   };
 }

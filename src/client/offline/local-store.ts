@@ -1,3 +1,4 @@
+import { type Codec, decoded } from "../codec.ts";
 import { plain, type Typed } from "../typed-values.ts";
 import { checkKey } from "./checks.ts";
 import type {
@@ -67,6 +68,7 @@ export class LocalStore {
   readonly listeners = new Set<(news: News) => void>();
   declare readonly device: Device;
   declare readonly options: OfflineOptions;
+  declare readonly codec: Codec | undefined;
   #edits = new Map<string, Edit>();
   /** By key, the edits that the feed has not confirmed. */
   pending = new Map<string, Pending[]>();
@@ -79,7 +81,8 @@ export class LocalStore {
   #nextEndMs = Number.POSITIVE_INFINITY;
   #stopTimer?: () => void;
 
-  constructor(device: Device, options: OfflineOptions) {
+  constructor(device: Device, options: OfflineOptions, codec?: Codec) {
+    this.codec = codec;
     this.device = device;
     this.options = options;
   }
@@ -281,12 +284,12 @@ export class LocalStore {
       try {
         checkKey(key, this.options.prefix);
         const siblings = [...beside].map(({ path = [], ...one }) => ({
-          path: [...path],
+          path: [...(this.codec?.decodePath(key, path) ?? path)],
           value: cloned(plain({ type: "register", ...one }, key)),
           ...authorshipOf(one),
           shown: one.shown && authorshipOf(one.shown),
         }));
-        shown = { value: now && cloned(plain(now, key)), siblings, isUnsent };
+        shown = { value: now && decoded(this.codec, key, cloned(plain(now, key))), siblings, isUnsent };
       } catch (error) {
         shown = { value: undefined, siblings: [], isUnsent, error: error as Error };
       }

@@ -1,11 +1,12 @@
 // What applications call.
 
+import { type Codec, encoded, refuse } from "../codec.ts";
 import { StarlingError } from "../errors.ts";
 import { refused, toJson } from "../json.ts";
 import { onlyRemoves } from "../op.ts";
 import { checkNames, checkNoMore, checkNoTerms, checkObject, checkPlainOptions, checkPrefix } from "../options.ts";
 import { checkFunction, type Files, record } from "../recorder.ts";
-import type { Typed } from "../typed-values.ts";
+import { plain, type Typed } from "../typed-values.ts";
 import type { AttachedFile, DownloadOptions, NamedBucket } from "../types.ts";
 import { applied, checkSizes } from "./apply.ts";
 import { joined } from "./batch.ts";
@@ -32,7 +33,7 @@ export async function openOn<S>(device: Device, bucket: NamedBucket<S>, options:
     device.close();
     throw refused("version must be a whole number, and upgrade needs one", "bad-option");
   }
-  const store = new LocalStore(device, options);
+  const store = new LocalStore(device, options, bucket.source().codec);
   const newLink = (): Link => new Link(device, bucket.source(), options);
   let isLeading = false;
   // Notifications wait while the disk is read. Otherwise the older state of the disk would replace their changes.
@@ -103,7 +104,7 @@ class OpenStore {
   }
 
   get unsent(): UnsentEdit[] {
-    return this.#store.unsent.map(viewOf);
+    return this.#store.unsent.map((edit) => viewOf(edit, this.#store.codec));
   }
 
   get refused(): RefusedEdit[] {
@@ -124,7 +125,10 @@ class OpenStore {
         if (isAgain && refusal) throw refused(refusal.detail, refusal.slug);
         await this.#write(isAgain ? next.parts : [], now.files, { ...now, ...next });
       };
-      return { ...viewOf(edit), slug, detail, field, again: () => end(true), dismiss: () => end(false) };
+      const { codec } = this.#store;
+      const view = viewOf(edit, codec);
+      const name = field && codec ? codec.decodePath(view.key, field.split(".")).join(".") : field;
+      return { ...view, slug, detail, field: name, again: () => end(true), dismiss: () => end(false) };
     });
   }
 
@@ -193,8 +197,11 @@ class OpenStore {
     const all = parts.map((part) => (part.ops[0]?.op === "delete" ? part : { ...part, ttl: part.ttl ?? options.ttl }));
     if (all.some(({ ops, ttl, onlyIf }) => (ttl || onlyIf) && ops.length === 0))
       throw refused("onlyIf or a ttl needs a change", "bad-edit");
+    const stored = all
+      .filter(({ ops }) => ops.length > 0)
+      .map((part) => ({ ...part, ops: encoded(this.#store.codec, part.key, part.ops) }));
     // Through JSON, so that the operations show as nodes will have them.
-    await this.#write(JSON.parse(toJson(all.filter(({ ops }) => ops.length > 0))), files);
+    await this.#write(JSON.parse(toJson(stored)), files);
   }
 
   arrived(options?: object): Promise<void> {
@@ -289,6 +296,9 @@ class OpenStore {
       if (!old) checkSizes(ops, store.place.valueBytesMax);
       after.set(key, applied(after.has(key) ? after.get(key) : store.typed(key), ops));
     }
+    // Until the local store has loaded, a record that seems new may have its required fields at the node.
+    if (!old && store.place.token)
+      for (const [key, value] of after) if (value) store.codec?.checkRequired(key, plain(value, key), refuse);
     const empties = [...after.values()].includes(undefined);
     const version = old?.version ?? store.options.version;
     // The parts of a stored edit must keep their positions.
@@ -306,7 +316,8 @@ class OpenStore {
   }
 }
 
-function viewOf({ parts, atMs, refusal }: Edit): UnsentEdit {
+function viewOf({ parts: stored, atMs, refusal }: Edit, codec: Codec | undefined): UnsentEdit {
+  const parts = codec ? stored.map((part) => ({ ...part, ops: codec.decodeOps(part.key, part.ops) })) : stored;
   return { ...(parts.find(({ key }) => key === refusal?.key) ?? (parts[0] as Part)), parts, at: new Date(atMs) };
 }
 

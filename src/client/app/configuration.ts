@@ -1,0 +1,67 @@
+// A cluster's configuration as plain data. `starling apply` reads it from YAML or JSON, or gets it from a declaration, and checks it.
+
+export interface Configuration {
+  readonly buckets?: Readonly<Record<string, BucketConfiguration>>;
+  /** The rights of each role, written as for `starling role set`. */
+  readonly roles?: Readonly<Record<string, readonly string[]>>;
+  readonly issuers?: Readonly<Record<string, IssuerConfiguration>>;
+  readonly tables?: Readonly<Record<string, TableConfiguration>>;
+  readonly homes?: Readonly<Record<string, HomeConfiguration>>;
+}
+
+export interface BucketConfiguration {
+  /** The settings of `starling bucket set`. */
+  readonly type?: string;
+  readonly quota?: string;
+  readonly history?: string;
+  readonly ttl?: string;
+  /** A JSON Schema for each prefix of keys. The prefix "" is the whole bucket. */
+  readonly schemas?: Readonly<Record<string, object | boolean>>;
+  /** A conflict policy for each prefix of keys. */
+  readonly policies?: Readonly<Record<string, string | PolicyConfiguration>>;
+}
+
+/** The arguments of `starling policy set`. */
+export interface PolicyConfiguration {
+  readonly policy: string;
+  readonly regions?: readonly string[];
+  readonly settle?: boolean;
+  readonly w?: string;
+  readonly r?: string;
+}
+
+/** The options of `starling issuer set`. */
+export interface IssuerConfiguration {
+  readonly url: string;
+  readonly audiences: readonly string[];
+  readonly roles: readonly string[];
+  readonly rolesClaim?: string;
+  readonly keysUrl?: string;
+  readonly skew?: string;
+}
+
+export interface TableConfiguration {
+  readonly bucket: string;
+  readonly prefix?: string;
+  readonly columns: readonly ColumnConfiguration[];
+  readonly indexes?: readonly (readonly string[])[];
+}
+
+export interface ColumnConfiguration {
+  readonly name: string;
+  /** The default is `text`. */
+  readonly type?: "text" | "integer" | "real" | "boolean" | "json";
+  /** The stored names that lead to the value. The default is the column's name. */
+  readonly path?: readonly string[];
+  /** The column's value if the record has none at the path. */
+  readonly default?: unknown;
+}
+
+/** The options of `starling home set`. */
+export interface HomeConfiguration {
+  readonly regions: readonly string[];
+  readonly buckets?: readonly string[];
+  readonly shards?: number;
+  readonly outside?: string;
+  readonly together?: string;
+}

@@ -1,0 +1,81 @@
+// Derives from a shape the JSON Schema with which nodes check a record. The schema has the stored names.
+
+import { isObject } from "../places.ts";
+import type { ValueSchema } from "./kinds.ts";
+import { DeclarationError, placeIn, type Shape } from "./shape.ts";
+
+type JsonSchema = Readonly<Record<string, unknown>>;
+
+export function jsonSchemaOf(shape: Shape, place: string): JsonSchema {
+  switch (shape.type) {
+    case "register":
+      return valueSchemaOf(shape.schema, place);
+    case "counter":
+      return { type: "integer" };
+    case "flag":
+      return { type: "boolean" };
+    case "hold":
+      return {};
+    case "set":
+      return { type: "array", items: valueSchemaOf(shape.element, place) };
+    case "mapOf":
+      return { type: "object", additionalProperties: jsonSchemaOf(shape.each, place) };
+    case "file": {
+      const { types, maxBytes } = shape.limits;
+      const properties = {
+        $file: { type: "string" },
+        ...(types && { type: { enum: types } }),
+        ...(maxBytes !== undefined && { size: { type: "integer", maximum: maxBytes } }),
+      };
+      return { type: "object", required: ["$file"], properties };
+    }
+    case "map": {
+      const required = shape.fields.filter((field) => field.shape.type === "register" && field.shape.isRequired);
+      const properties = shape.fields.map((field) => [
+        field.stored,
+        jsonSchemaOf(field.shape, placeIn(place, field.name)),
+      ]);
+      return {
+        type: "object",
+        ...(required.length > 0 && { required: required.map(({ stored }) => stored) }),
+        additionalProperties: false,
+        properties: Object.fromEntries(properties),
+      };
+    }
+  }
+}
+
+/** The schema of Zod's output, because the client stores what Zod has parsed. */
+export function valueSchemaOf(schema: ValueSchema, place: string): JsonSchema {
+  let derived: JsonSchema;
+  try {
+    derived = schema["~standard"].jsonSchema.output({ target: "draft-2020-12" }) as JsonSchema;
+  } catch (error) {
+    throw new DeclarationError(
+      place,
+      `a record holds JSON, and nodes check it by JSON Schema: ${(error as Error).message}`,
+    );
+  }
+  const { $schema: _, default: __, ...inside } = derived;
+  if (hasKeyword(inside, "$ref"))
+    throw new DeclarationError(place, "a value's schema can't be recursive, or have an id: declare it as z.unknown()");
+  if (hasKeyword(inside, "default"))
+    throw new DeclarationError(
+      place,
+      "a default inside a JSON value would be missing from the values that are stored already: make it a field of map({ … })",
+    );
+  return "default" in derived ? { ...inside, default: derived.default } : inside;
+}
+
+/** The keywords whose values are data, and not schemas. */
+const DATA_KEYWORDS = ["const", "enum", "examples"];
+
+function hasKeyword(schema: unknown, keyword: string): boolean {
+  if (Array.isArray(schema)) return schema.some((item) => hasKeyword(item, keyword));
+  if (!isObject(schema)) return false;
+  return Object.entries(schema).some(([name, value]) => {
+    if (name === keyword) return true;
+    if (DATA_KEYWORDS.includes(name)) return false;
+    return hasKeyword(name === "properties" ? Object.values(value as object) : value, keyword);
+  });
+}

@@ -1,0 +1,124 @@
+// The words of a declaration: what a record or a field holds. A Zod schema stands for a register. The other data types have a function each.
+
+import type { Attachment, Counter, Flag, Hold, Register, SetOf } from "../types.ts";
+
+/** A schema of Zod 4.2 or later. We use only its standard interface (https://standardschema.dev), so this entry imports no validator. */
+export interface ValueSchema<V = unknown> {
+  readonly "~standard": {
+    readonly validate: (value: unknown) => Validated | Promise<unknown>;
+    readonly jsonSchema: { readonly output: (options: { readonly target: "draft-2020-12" }) => object };
+    readonly types?: { readonly input: unknown; readonly output: V } | undefined;
+  };
+}
+
+export interface Validated {
+  readonly value?: unknown;
+  readonly issues?: readonly { readonly message: string; readonly path?: readonly unknown[] | undefined }[] | undefined;
+}
+
+export interface FileLimits {
+  /** The allowed content types, such as `image/jpeg`. */
+  readonly types?: readonly string[];
+  readonly maxBytes?: number;
+}
+
+export type Kind =
+  | ValueSchema
+  | { readonly kind: "counter" }
+  | { readonly kind: "flag" }
+  | { readonly kind: "hold" }
+  | { readonly kind: "file"; readonly limits: FileLimits }
+  | { readonly kind: "set"; readonly element: ValueSchema<string | number | boolean> }
+  | { readonly kind: "map"; readonly fields: FieldKinds }
+  | { readonly kind: "mapOf"; readonly each: Kind };
+
+export interface Renamed<K extends Kind = Kind> {
+  readonly storedAs: string;
+  readonly of: K;
+}
+
+export interface FieldKinds {
+  readonly [name: string]: Kind | Renamed;
+}
+
+/** A number that adds up concurrent changes. As a field, it reads as 0 until its first change. */
+export function counter(): { readonly kind: "counter" } {
+  return { kind: "counter" };
+}
+
+/** A boolean for which `enable` wins over a concurrent `disable`. */
+export function flag(): { readonly kind: "flag" } {
+  return { kind: "flag" };
+}
+
+/** A record that takes an amount from a counter with bounds for a limited time. It can't be a field. */
+export function hold(): { readonly kind: "hold" } {
+  return { kind: "hold" };
+}
+
+/** An attached file, such as a photo. */
+export function file(limits: FileLimits = {}): { readonly kind: "file"; readonly limits: FileLimits } {
+  return { kind: "file", limits };
+}
+
+/** A set for which `add` wins over a concurrent `remove`. */
+export function setOf<E extends ValueSchema<string | number | boolean>>(
+  element: E,
+): { readonly kind: "set"; readonly element: E } {
+  return { kind: "set", element };
+}
+
+/** Named fields, each of which merges by itself. */
+export function map<const F extends FieldKinds>(fields: F): { readonly kind: "map"; readonly fields: F } {
+  return { kind: "map", fields };
+}
+
+/** A map whose field names the application chooses while it runs, such as the ids of a checklist's steps. */
+export function mapOf<K extends Kind>(each: K): { readonly kind: "mapOf"; readonly each: K } {
+  return { kind: "mapOf", each };
+}
+
+/** Gives a field a stored name that differs from its name in code. To rename a field, pass its old name here. */
+export function storedAs<K extends Kind>(name: string, kind: K): Renamed<K> {
+  return { storedAs: name, of: kind };
+}
+
+/** The client's type for a kind, such as `Register<string>` for `z.string()`. */
+export type TypeOf<K> =
+  K extends ValueSchema<infer V>
+    ? Register<Exclude<V, undefined>>
+    : K extends Renamed<infer Inner>
+      ? TypeOf<Inner>
+      : K extends { readonly kind: "map"; readonly fields: infer F }
+        ? { readonly map: { readonly [N in keyof F]: TypeOf<F[N]> }; readonly always: AlwaysPresent<F> }
+        : K extends { readonly kind: "mapOf"; readonly each: infer Each }
+          ? { readonly map: { readonly [name: string]: TypeOf<Each> } }
+          : K extends { readonly kind: "set"; readonly element: ValueSchema<infer E extends string | number | boolean> }
+            ? SetOf<E>
+            : K extends { readonly kind: keyof SimpleTypes }
+              ? SimpleTypes[K["kind"]]
+              : never;
+
+interface SimpleTypes {
+  readonly counter: Counter;
+  readonly flag: Flag;
+  readonly hold: Hold;
+  readonly file: Attachment;
+}
+
+/** The fields that a read always returns. A required field without a default isn't one: if a delete and an edit of a record are
+ *  concurrent, only the edited fields remain. */
+type AlwaysPresent<F> = { [N in keyof F]: HasDefault<F[N]> extends true ? N : never }[keyof F];
+
+type HasDefault<K> =
+  K extends Renamed<infer Inner>
+    ? HasDefault<Inner>
+    : K extends ValueSchema<infer V>
+      ? undefined extends V
+        ? false
+        : undefined extends NonNullable<K["~standard"]["types"]>["input"]
+          ? true
+          : false
+      : K extends { readonly kind: "file" }
+        ? false
+        : true;

@@ -1,0 +1,138 @@
+// Translates between the application's view of a bucket and its stored form. With `technician: storedAs("assignee", z.string())`, an edit
+// of `technician` becomes an operation on `assignee`, and a read returns `assignee` as `technician`.
+//
+// An edit is checked for the values that it writes, but a read checks nothing. So an older version of the application can still read and
+// edit a record to which a newer version has added a field, or a value of an enum.
+
+import type { Codec, Refuse } from "../codec.ts";
+import type { Op } from "../op.ts";
+import { isObject, memberOf, type Path } from "../places.ts";
+import type { Verb } from "../types.ts";
+import type { FileLimits, ValueSchema } from "./kinds.ts";
+import { defaultOf, type Field, type Shape, validated } from "./shape.ts";
+
+/** The shape of the records under each prefix. No prefix begins with another. */
+export type Shapes = ReadonlyMap<string, Shape>;
+
+const MAP_OPS = ["update", "removeField"];
+
+/** The operations that fit each shape, by their names in requests. */
+const OPS: Readonly<Record<Shape["type"], readonly (Verb | (string & {}))[]>> = {
+  register: ["assign"],
+  file: ["attach", "assign"],
+  counter: ["increment", "decrement", "reset", "bound", "take", "giveBack"],
+  flag: ["enable", "disable"],
+  set: ["add", "remove", "clear"],
+  map: MAP_OPS,
+  mapOf: MAP_OPS,
+  hold: [],
+};
+
+/** Throws an error about the value at `path`, which has the names in code. */
+type Fail = (path: Path, problem: string, slug?: string) => never;
+
+export function codecOf(bucket: string, shapes: Shapes): Codec {
+  const shapeAt = (key: string): Shape | undefined => [...shapes].find(([prefix]) => key.startsWith(prefix))?.[1];
+  const failOf =
+    (key: string, refuse: Refuse): Fail =>
+    (path, problem, slug = "invalid-record") => {
+      const field = path.join(".");
+      return refuse(`${field ? `field ${field} of ${key}` : key} ${problem}`, slug, field);
+    };
+  return {
+    encodeOps(key, ops, refuse) {
+      const fail = failOf(key, refuse);
+      const shape = shapeAt(key) ?? fail([], `begins with no prefix that is declared for the bucket ${bucket}`);
+      return ops.map((op) => (op.op === "delete" ? op : encodeOp(shape, op, [], fail)));
+    },
+    checkRequired: (key, value, refuse) => checkRequired(shapeAt(key), value, [], failOf(key, refuse)),
+    decode: (key, value) => decode(shapeAt(key), value),
+    decodeOps: (key, ops) => ops.map((op) => decodeOp(shapeAt(key), op)),
+    decodePath: (key, path) => decodePath(shapeAt(key), path),
+  };
+}
+
+/** Finds a field by its name in code, or by its stored name. */
+function fieldOf(shape: Shape | undefined, by: "name" | "stored", name: string): Field | undefined {
+  if (shape?.type === "mapOf") return { name, stored: name, shape: shape.each };
+  return shape?.type === "map" ? shape.fields.find((field) => field[by] === name) : undefined;
+}
+
+function encodeOp(shape: Shape, op: Op, path: Path, fail: Fail): Op {
+  if (!OPS[shape.type].includes(op.op))
+    fail(
+      path,
+      `is declared as a ${shape.type === "mapOf" ? "map" : shape.type}, which has no such operation`,
+      "wrong-type",
+    );
+  if (shape.type === "register") return { ...op, value: checked(shape.schema, op.value, path, fail) };
+  if (shape.type === "file") checkFile(shape.limits, op.op === "attach" ? op : op.value, path, fail);
+  if (shape.type === "set" && op.op === "add")
+    return {
+      ...op,
+      elements: (op.elements as unknown[]).map((element) => checked(shape.element, element, path, fail)),
+    };
+  // An element that is invalid today may have been stored earlier, so its removal must pass.
+  if (shape.type === "set" && op.op === "remove")
+    return { ...op, elements: (op.elements as unknown[]).map((one) => storedElement(shape.element, one)) };
+  if (!MAP_OPS.includes(op.op)) return op;
+  const inside = [...path, op.field as string];
+  const field = fieldOf(shape, "name", op.field as string) ?? fail(inside, "is not declared");
+  const ops = (op.ops as Op[] | undefined)?.map((inner) => encodeOp(field.shape, inner, inside, fail));
+  return { ...op, field: field.stored, ...(ops && { ops }) };
+}
+
+/** Returns the value as Zod has parsed it, for example without the spaces that `trim()` removes. */
+function checked(schema: ValueSchema, given: unknown, path: Path, fail: Fail): unknown {
+  const { value, issues: [issue] = [] } = validated(schema, given);
+  return issue ? fail([...path, ...(issue.path ?? []).map(String)], `is invalid (${issue.message})`) : value;
+}
+
+function storedElement(schema: ValueSchema, given: unknown): unknown {
+  const { value, issues } = validated(schema, given);
+  return issues ? given : value;
+}
+
+function checkFile({ types, maxBytes = Infinity }: FileLimits, given: unknown, path: Path, fail: Fail): void {
+  const [type, size] = [memberOf(given, "type"), memberOf(given, "size")];
+  if (typeof size !== "number") fail(path, "is declared as a file: call attach(…)", "wrong-type");
+  if (size > maxBytes) fail(path, `may have ${maxBytes} bytes, but this file has ${size}`);
+  if (types && !types.includes(type as string)) fail(path, `must have the type ${types.join(" or ")}, and not ${type}`);
+}
+
+function checkRequired(shape: Shape | undefined, value: unknown, path: Path, fail: Fail): void {
+  if (!isObject(value)) return;
+  if (shape?.type === "mapOf")
+    for (const [name, member] of Object.entries(value)) checkRequired(shape.each, member, [...path, name], fail);
+  if (shape?.type !== "map") return;
+  for (const field of shape.fields) {
+    const member = memberOf(value, field.stored);
+    const inside = [...path, field.name];
+    if (member === undefined && field.shape.type === "register" && field.shape.isRequired) fail(inside, "is required");
+    checkRequired(field.shape, member, inside, fail);
+  }
+}
+
+/** Leaves out the fields that aren't declared. They stay in the record, because an edit changes only the fields that it names. */
+function decode(shape: Shape | undefined, value: unknown): unknown {
+  if (shape?.type !== "map" && shape?.type !== "mapOf") return value === undefined && shape ? defaultOf(shape) : value;
+  if (value !== undefined && !isObject(value)) return value;
+  const entries =
+    shape.type === "map"
+      ? shape.fields.map((field) => [field.name, decode(field.shape, memberOf(value, field.stored))])
+      : Object.entries(value ?? {}).map(([name, member]) => [name, decode(shape.each, member)]);
+  return Object.fromEntries(entries.filter(([, member]) => member !== undefined));
+}
+
+function decodeOp(shape: Shape | undefined, op: Op): Op {
+  const field = MAP_OPS.includes(op.op) && fieldOf(shape, "stored", op.field as string);
+  if (!field) return op;
+  const ops = (op.ops as Op[] | undefined)?.map((inner) => decodeOp(field.shape, inner));
+  return { ...op, field: field.name, ...(ops && { ops }) };
+}
+
+function decodePath(shape: Shape | undefined, path: Path): Path {
+  const [first, ...rest] = path;
+  const field = first !== undefined && fieldOf(shape, "stored", first);
+  return field ? [field.name, ...decodePath(field.shape, rest)] : path;
+}

@@ -1,0 +1,136 @@
+// Checks the kinds of a declaration once, and turns them into shapes: the form from which the codec, the JSON Schemas and the columns are
+// derived.
+
+import { isObject } from "../places.ts";
+import type { FieldKinds, FileLimits, Kind, Renamed, Validated, ValueSchema } from "./kinds.ts";
+
+export type Shape =
+  | RegisterShape
+  | { readonly type: "counter" | "flag" | "hold" }
+  | { readonly type: "file"; readonly limits: FileLimits }
+  | { readonly type: "set"; readonly element: ValueSchema }
+  | { readonly type: "map"; readonly fields: readonly Field[] }
+  | { readonly type: "mapOf"; readonly each: Shape };
+
+export interface RegisterShape {
+  readonly type: "register";
+  readonly schema: ValueSchema;
+  readonly isRequired: boolean;
+  /** The JSON of the default, from which each read makes its own value. */
+  readonly defaultJson: string | undefined;
+}
+
+export interface Field {
+  readonly name: string;
+  readonly stored: string;
+  readonly shape: Shape;
+}
+
+/** A mistake in a declaration. The message begins with its place, such as `buckets.app.records["order/"].title`. */
+export class DeclarationError extends Error {
+  override name = "DeclarationError";
+
+  constructor(place: string, problem: string) {
+    super(`${place}: ${problem}`);
+  }
+}
+
+export function placeIn(place: string, name: string): string {
+  return /^[a-z_]\w*$/i.test(name) ? `${place}.${name}` : `${place}[${JSON.stringify(name)}]`;
+}
+
+/** Returns the shape of a whole record. */
+export function recordShapeOf(kind: Kind, place: string): Shape {
+  const shape = shapeOf(kind, place);
+  if (shape.type === "register" && shape.defaultJson !== undefined)
+    throw new DeclarationError(place, "only a field of map({ … }) can have a default");
+  return shape;
+}
+
+function shapeOf(kind: Kind, place: string): Shape {
+  if (isSchema(kind)) return registerOf(kind, place);
+  switch (kind?.kind) {
+    case "counter":
+    case "flag":
+    case "hold":
+      return { type: kind.kind };
+    case "file":
+      return { type: "file", limits: checkedLimits(kind.limits, place) };
+    case "set":
+      return { type: "set", element: registerOf(kind.element, place).schema };
+    case "map":
+      return { type: "map", fields: fieldsOf(kind.fields, place) };
+    case "mapOf":
+      return { type: "mapOf", each: notHold(recordShapeOf(kind.each, place), place) };
+    default:
+      throw new DeclarationError(place, whyNoKind(kind));
+  }
+}
+
+function whyNoKind(given: unknown): string {
+  if (isRenamed(given)) return "only a field of map({ … }) can have storedAs";
+  if (typeof given === "function") return "this is a function: call it, as in counter() or z.string()";
+  if (isObject(given)) return "to declare fields, wrap them in map({ … })";
+  return "expected a Zod schema, or map, mapOf, setOf, counter, flag, file or hold";
+}
+
+function fieldsOf(kinds: FieldKinds, place: string): Field[] {
+  if (!isObject(kinds) || isSchema(kinds)) throw new DeclarationError(place, "map takes an object of fields");
+  const fields: Field[] = [];
+  for (const [name, given] of Object.entries(kinds)) {
+    const here = placeIn(place, name);
+    const stored = isRenamed(given) ? given.storedAs : name;
+    if (typeof stored !== "string" || stored === "") throw new DeclarationError(here, "a stored name must be a text");
+    const other = fields.find((field) => field.stored === stored);
+    if (other) throw new DeclarationError(here, `the field ${other.name} has the stored name ${stored}, too`);
+    fields.push({ name, stored, shape: notHold(shapeOf(isRenamed(given) ? given.of : given, here), here) });
+  }
+  return fields;
+}
+
+function notHold(shape: Shape, place: string): Shape {
+  if (shape.type === "hold") throw new DeclarationError(place, "a hold is a record of its own, and can't be a field");
+  return shape;
+}
+
+function checkedLimits(limits: FileLimits, place: string): FileLimits {
+  const unknown = Object.keys(limits).find((name) => name !== "types" && name !== "maxBytes");
+  if (unknown) throw new DeclarationError(place, `file takes types and maxBytes, but not ${unknown}`);
+  return limits;
+}
+
+function registerOf(schema: ValueSchema, place: string): RegisterShape {
+  if (!isSchema(schema) || !schema["~standard"].jsonSchema)
+    throw new DeclarationError(place, 'expected a schema of Zod 4.2 or later, imported from "zod"');
+  const [absent, again] = [validated(schema, undefined), validated(schema, undefined)];
+  const defaultJson = absent.issues ? undefined : JSON.stringify(absent.value);
+  if (!absent.issues && defaultJson !== JSON.stringify(again.value))
+    throw new DeclarationError(place, "a default is supplied at each read, so it must always be the same value");
+  // Zod doesn't check a default.
+  const [issue] = (defaultJson !== undefined && validated(schema, absent.value).issues) || [];
+  if (issue) throw new DeclarationError(place, `the default ${defaultJson} is invalid: ${issue.message}`);
+  return { type: "register", schema, isRequired: absent.issues !== undefined, defaultJson };
+}
+
+export function validated(schema: ValueSchema, value: unknown): Validated {
+  const result = schema["~standard"].validate(value);
+  if (!(result instanceof Promise)) return result;
+  result.catch(() => {});
+  return { issues: [{ message: "an edit can't wait for an asynchronous check" }] };
+}
+
+function isSchema(given: unknown): given is ValueSchema {
+  return "~standard" in Object(given);
+}
+
+function isRenamed(given: unknown): given is Renamed {
+  return isObject(given) && "storedAs" in given && "of" in given;
+}
+
+/** Returns the value that a read supplies for an absent field; undefined if there is none. Maps get theirs from their fields. */
+export function defaultOf(shape: Shape): unknown {
+  if (shape.type === "register") return shape.defaultJson && JSON.parse(shape.defaultJson);
+  if (shape.type === "counter") return 0;
+  if (shape.type === "flag") return false;
+  return shape.type === "set" ? [] : undefined;
+}

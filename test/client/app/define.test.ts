@@ -1,0 +1,64 @@
+import { expect, test } from "vitest";
+import { z } from "zod";
+import { counter, defineApp, file, hold, map, storedAs } from "../../../src/client/app/index.ts";
+import { V2 } from "./versions.ts";
+
+test("a table has a column for each field, and one more for the old name of a renamed field", () => {
+  const address = map({ zipCode: z.int().nullable() });
+  const records = { ...V2.declaration.buckets.shop.records, "site/": map({ address, area: z.number() }) };
+  const { tables } = defineApp({
+    buckets: { shop: { records } },
+    tables: { orders: { bucket: "shop", prefix: "order/red/" }, sites: { bucket: "shop", prefix: "site/" } },
+  }).configuration();
+  expect(tables?.orders?.columns).toEqual([
+    { name: "title", type: "text", path: ["title"] },
+    { name: "status", type: "text", path: ["status"], default: "open" },
+    { name: "visits", type: "integer", path: ["visits"], default: 0 },
+    { name: "urgent", type: "boolean", path: ["urgent"], default: false },
+    { name: "tags", type: "json", path: ["tags"], default: [] },
+    { name: "steps", type: "json", path: ["steps"] },
+    { name: "photo", type: "json", path: ["photo"] },
+    { name: "technician", type: "text", path: ["assignee"] },
+    { name: "priority", type: "text", path: ["priority"], default: "normal" },
+    { name: "assignee", type: "text", path: ["assignee"] },
+  ]);
+  expect(tables?.sites?.columns).toEqual([
+    { name: "address_zip_code", type: "integer", path: ["address", "zipCode"] },
+    { name: "area", type: "real", path: ["area"] },
+  ]);
+});
+
+test("a schema has the stored names, and requires only the fields without a default", () => {
+  expect(V2.configuration().buckets?.shop?.schemas?.["order/"]).toMatchObject({
+    required: ["title"],
+    additionalProperties: false,
+    properties: { assignee: { type: "string" }, title: { type: "string", maxLength: 20 } },
+  });
+});
+
+let nextId = 0;
+
+test.each([
+  [{ "a/": { title: z.string() } }, '["a/"]: to declare fields, wrap them in map'],
+  [{ "a/": map({ n: counter as never }) }, '["a/"].n: this is a function'],
+  [{ "a/": map({ at: z.date() }) }, '["a/"].at: a record holds JSON'],
+  [{ "a/": map({ id: z.number().default(() => nextId++) }) }, '["a/"].id: a default is supplied at each read'],
+  [{ "a/": map({ n: z.number().min(1).default(0) }) }, '["a/"].n: the default 0 is invalid'],
+  [{ "a/": map({ v: z.object({ n: z.number().default(0) }) }) }, '["a/"].v: a default inside a JSON value'],
+  [{ "a/": map({ v: z.json() }) }, "can't be recursive"],
+  [{ "a/": map({ a: z.string(), b: storedAs("a", z.string()) }) }, '["a/"].b: the field a has the stored name a, too'],
+  [{ "a/": map({ h: hold() }) }, '["a/"].h: a hold is a record of its own'],
+  [{ "a/": file({ maxSize: 1 } as never) }, '["a/"]: file takes types and maxBytes, but not maxSize'],
+  [{ "a/": z.string().default("x") }, '["a/"]: only a field of map({ … }) can have a default'],
+  [{ "a/{id}/": counter() }, "a prefix is plain text"],
+  [{ "a/": counter(), "a/b/": counter() }, '["a/"]: the keys under "a/b/" would be declared twice'],
+])("a mistake in a declaration is refused with its place (%#)", (records, message) => {
+  expect(() => defineApp({ buckets: { app: { records: records as never } } }).configuration()).toThrow(message);
+});
+
+test("a table without columns needs declared records", () => {
+  const app = defineApp({ ...V2.declaration, tables: { orders: { bucket: "shop", prefix: "orders/" } } });
+  expect(() => app.configuration()).toThrow(
+    'tables.orders: the bucket shop declares no records for the prefix "orders/"',
+  );
+});
