@@ -157,7 +157,10 @@ function showTable(out: Output, table: Table): void {
     ["conflict", "boolean", "true if the record has a conflict"],
     ["expires", "integer", "when the record expires, in ms since 1970"],
   ];
-  const columns = table.columns.map(({ name, type, path }) => [name, type, path.join(".") || "the whole value"]);
+  const columns = table.columns.map(({ name, type, path, default: value }) => {
+    const from = path.join(".") || "the whole value";
+    return [name, type, value === undefined ? from : `${from} (default: ${JSON.stringify(value)})`];
+  });
   out.table(["column", "type", "from"], [...builtIn.slice(0, 1), ...columns, ...builtIn.slice(1)]);
   for (const index of table.indexes) out.note(`index: ${index.join(", ")}`);
   out.note(stateOf(table));

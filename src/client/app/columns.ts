@@ -3,7 +3,7 @@
 import type { Path } from "../places.ts";
 import type { ColumnConfiguration } from "./configuration.ts";
 import { valueSchemaOf } from "./json-schema.ts";
-import { defaultOf, type Shape } from "./shape.ts";
+import { DeclarationError, defaultOf, placeIn, type Shape } from "./shape.ts";
 
 const COLUMN_TYPES: Readonly<Record<string, ColumnConfiguration["type"]>> = {
   string: "text",
@@ -14,25 +14,64 @@ const COLUMN_TYPES: Readonly<Record<string, ColumnConfiguration["type"]>> = {
   flag: "boolean",
 };
 
-/** A record that is no map has the one column `value`. */
+// The rules of nodes for tables (src/core/metadata/tables.ts). They are checked here too, so that an error names the field, and
+// not a column that the user never wrote.
+const OWN_COLUMNS = ["key", "conflict", "expires"];
+const COLUMNS_MAX = 32;
+const DEPTH_MAX = 4;
+const NAME_CHARS_MAX = 63;
+
+interface Derived {
+  readonly column: ColumnConfiguration & { readonly path: Path };
+  /** The place of the column's field in the declaration. */
+  readonly place: string;
+}
+
+/** A record that is no map has the one column `value`. Throws a DeclarationError if nodes would refuse a column. */
 export function columnsOf(shape: Shape, place: string): ColumnConfiguration[] {
   if (shape.type !== "map") return [{ name: "value", type: typeOf(shape, place), path: [] }];
-  const columns = columnsAt(shape, [], [], place);
-  const names = new Set(columns.map(({ name }) => name));
-  // The queries of older versions use the old name of a renamed field.
-  const oldNames = columns.map((column) => ({ ...column, name: columnName(column.path ?? []) }));
-  return [...columns, ...oldNames.filter(({ name }) => !names.has(name))];
+  const derived = columnsAt(shape, [], [], place);
+  const columns = new Map<string, ColumnConfiguration>();
+  for (const { column, place } of derived) {
+    const problem = problemOfName(column.name, columns);
+    if (problem)
+      throw new DeclarationError(
+        place,
+        `this field's column would be ${JSON.stringify(column.name)}, but ${problem}: rename the field with storedAs, or give the table its columns`,
+      );
+    columns.set(column.name, column);
+  }
+  // The queries of older versions use the old name of a renamed field, unless no column could have that name.
+  for (const { column } of derived) {
+    const name = columnName(column.path);
+    if (!problemOfName(name, columns)) columns.set(name, { ...column, name });
+  }
+  if (columns.size > COLUMNS_MAX)
+    throw new DeclarationError(
+      place,
+      `a table can have ${COLUMNS_MAX} columns, but these fields and their old names need ${columns.size}: give the table the columns that your queries use`,
+    );
+  return [...columns.values()];
+}
+
+function problemOfName(name: string, others: ReadonlyMap<string, ColumnConfiguration>): string | undefined {
+  if (OWN_COLUMNS.includes(name)) return "every table has that column already";
+  if (others.has(name)) return `that is the column of ${others.get(name)?.path?.join(".")}`;
+  if (!/^[a-z_]/.test(name)) return "a column's name must begin with a letter or _";
+  return name.length > NAME_CHARS_MAX ? `a column's name can have ${NAME_CHARS_MAX} characters` : undefined;
 }
 
 /** The fields of a nested map become columns such as `address_city`. */
-function columnsAt(shape: Shape, names: Path, path: Path, place: string): ColumnConfiguration[] {
+function columnsAt(shape: Shape, names: Path, path: Path, place: string): Derived[] {
   if (shape.type === "map")
     return shape.fields.flatMap((field) =>
-      columnsAt(field.shape, [...names, field.name], [...path, field.stored], place),
+      columnsAt(field.shape, [...names, field.name], [...path, field.stored], placeIn(place, field.name)),
     );
-  const fallback = defaultOf(shape) ?? undefined;
+  if (path.length > DEPTH_MAX)
+    throw new DeclarationError(place, `a column's path can have ${DEPTH_MAX} names: give the table its columns`);
+  const fallback = shape.type === "mapOf" ? {} : (defaultOf(shape) ?? undefined);
   const column = { name: columnName(names), type: typeOf(shape, place), path };
-  return [fallback === undefined ? column : { ...column, default: fallback }];
+  return [{ column: fallback === undefined ? column : { ...column, default: fallback }, place }];
 }
 
 function columnName(names: Path): string {

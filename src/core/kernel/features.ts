@@ -176,6 +176,8 @@ export const FEATURES = {
   /** A `Starling-Context` names the counts of a counter however often nodes have restarted. Below this level, a delete
    *  or reset gets 400 `bad-context` if its context had no room for the counts, and the counter has changed since. */
   compactNames: 6,
+  /** A `default` for a column of an [SQL table](docs/build/queries.md#declare-a-table). */
+  columnDefaults: 6,
 } as const;
 
 export type Feature = keyof typeof FEATURES;

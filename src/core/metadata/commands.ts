@@ -48,7 +48,7 @@ import {
   timeMs,
   tokenId,
 } from "./schemas.ts";
-import { tableName, tableSchema } from "./tables.ts";
+import { type Declaration, tableName, tableSchema } from "./tables.ts";
 import { textName, textSchema } from "./texts.ts";
 
 // The schemas of the commands in the Raft log, and the feature level that each needs during a rolling upgrade.
@@ -298,6 +298,7 @@ export function levelNeeded(command: {
   readonly prefix?: string;
   readonly settings?: object | null;
   readonly grants?: readonly object[] | null;
+  readonly declaration?: Pick<Declaration, "columns"> | null;
   readonly publicHash?: true;
   readonly steps?: readonly { readonly cause?: string }[];
 }): number {
@@ -311,6 +312,8 @@ export function levelNeeded(command: {
   if (grants?.some((grant) => "keyPattern" in grant)) features.push("keyRules");
   if (grants?.some(checksWrites)) features.push("checkedWrites");
   if (grants?.some(namesSets)) features.push("setRules");
+  if (command.declaration?.columns.some(({ defaultJson }) => defaultJson !== undefined))
+    features.push("columnDefaults");
   if (policy) features.push(POLICIES[policy.show].feature);
   if (command.prefix !== undefined || policy?.w !== undefined || (policy && "settle" in policy))
     features.push("policyOptions");

@@ -67,10 +67,16 @@ function shownOf(values: readonly PlainValue[]): Shown {
 
 function cellsOf({ columns }: Declaration, shown: Shown): readonly SqlValue[] {
   const values = new Values();
-  return columns.map((column) => cellOf(column, values.at(shown, column.path)));
+  return columns.map((column) => {
+    const value = values.at(shown, column.path);
+    return cellOf(
+      column,
+      value === undefined && column.defaultJson !== undefined ? JSON.parse(column.defaultJson) : value,
+    );
+  });
 }
 
-/** JSON, or a counter's number; undefined if there is no value. */
+/** JSON, or a counter's number. Undefined if there is no value, and null for a value that no column can show, such as bytes. */
 type Plain = unknown;
 
 /** Parses each register once, however many columns use it. */
@@ -92,9 +98,9 @@ class Values {
       case "set":
         return shown.elements.map((element) => (element instanceof Uint8Array ? null : element));
       case "document":
-        return undefined;
+        return null;
       case "map":
-        return Object.fromEntries([...shown.fields].map(([name, field]) => [name, this.#plain(field) ?? null]));
+        return Object.fromEntries([...shown.fields].map(([name, field]) => [name, this.#plain(field)]));
       default:
         return shown.value;
     }
@@ -107,13 +113,13 @@ const LARGE_INTEGER = /^-?[1-9]\d{15,}$/;
 function valueIn(shown: ShownRegister): Plain {
   const { contentType, bytes } = forReaders(shown);
   const isJson = isJsonType(contentType);
-  if (!isJson && !isTextType(contentType)) return undefined;
+  if (!isJson && !isTextType(contentType)) return null;
   try {
     const text = fromUtf8(bytes);
     if (!isJson) return text;
     return LARGE_INTEGER.test(text) ? BigInt(text) : JSON.parse(text);
   } catch {
-    return undefined; // clients may store any bytes under these types
+    return null; // clients may store any bytes under these types
   }
 }
 

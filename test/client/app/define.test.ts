@@ -1,6 +1,7 @@
 import { expect, test } from "vitest";
 import { z } from "zod";
 import { counter, defineApp, file, hold, map, storedAs } from "../../../src/client/app/index.ts";
+import { tableRequestSchema } from "../../../src/core/metadata/tables.ts";
 import { V2 } from "./versions.ts";
 
 test("a table has a column for each field, and one more for the old name of a renamed field", () => {
@@ -16,7 +17,7 @@ test("a table has a column for each field, and one more for the old name of a re
     { name: "visits", type: "integer", path: ["visits"], default: 0 },
     { name: "urgent", type: "boolean", path: ["urgent"], default: false },
     { name: "tags", type: "json", path: ["tags"], default: [] },
-    { name: "steps", type: "json", path: ["steps"] },
+    { name: "steps", type: "json", path: ["steps"], default: {} },
     { name: "photo", type: "json", path: ["photo"] },
     { name: "technician", type: "text", path: ["assignee"] },
     { name: "priority", type: "text", path: ["priority"], default: "normal" },
@@ -26,6 +27,49 @@ test("a table has a column for each field, and one more for the old name of a re
     { name: "address_zip_code", type: "integer", path: ["address", "zipCode"] },
     { name: "area", type: "real", path: ["area"] },
   ]);
+});
+
+type Fields = Parameters<typeof map>[0];
+
+function tableOf(fields: Fields): unknown {
+  const buckets = { app: { records: { "a/": map(fields) } } };
+  return defineApp({ buckets, tables: { t: { bucket: "app", prefix: "a/" } } }).configuration().tables?.t;
+}
+
+const counters = (count: number): Fields =>
+  Object.fromEntries(Array.from({ length: count }, (_, i) => [`n${i}`, counter()]));
+
+test.each<Fields>([
+  V2.declaration.buckets.shop.records["order/"].fields,
+  counters(32),
+  { ["n".repeat(63)]: counter(), order: counter(), größe: counter(), "a-b": counter() },
+  { a: map({ b: map({ c: map({ d: counter() }) }) }) },
+  { code: storedAs("key", z.string()), second: storedAs("2nd", z.string()) },
+  { x: storedAs("aB", counter()), y: storedAs("a_b", counter()) },
+  { a: z.number().default(0.5), b: z.int().nullable().default(null), c: z.literal([1, "x"]).default(1) },
+  { a: z.literal(1).default(1), b: z.enum(["x"]).nullable().default("x"), c: z.unknown().default("") },
+])("nodes accept the derived columns (%#)", (fields) => {
+  expect(tableRequestSchema.safeParse(tableOf(fields)).error).toBeUndefined();
+});
+
+test.each<[Fields, string]>([
+  [{ key: z.string() }, '["a/"].key: this field\'s column would be "key", but every table has that column already'],
+  [{ expires: z.int() }, "rename the field with storedAs, or give the table its columns"],
+  [{ Conflict: z.int() }, '.Conflict: this field\'s column would be "conflict"'],
+  [
+    { "2fa": z.boolean() },
+    '["2fa"]: this field\'s column would be "2fa", but a column\'s name must begin with a letter',
+  ],
+  [
+    { a: map({ b: counter() }), aB: counter() },
+    '.aB: this field\'s column would be "a_b", but that is the column of a.b',
+  ],
+  [{ ["n".repeat(64)]: counter() }, "a column's name can have 63 characters"],
+  [{ a: map({ b: map({ c: map({ d: map({ e: counter() }) }) }) }) }, ".a.b.c.d.e: a column's path can have 4 names"],
+  [counters(33), '["a/"]: a table can have 32 columns, but these fields and their old names need 33'],
+  [{ ...counters(31), x: storedAs("y", counter()) }, "need 33"],
+])("a field that can't be a column is refused with its place (%#)", (fields, message) => {
+  expect(() => tableOf(fields)).toThrow(message);
 });
 
 test("a schema has the stored names, and requires only the fields without a default", () => {

@@ -68,6 +68,27 @@ describe("a table of a bucket in a home", () => {
       expect([kit.having(), await kit.ask("us1")]).toMatchObject([[], { type: "bad-sql" }]);
     }));
 
+  it("has a column's default in queries and live queries, and is rebuilt when the default changes", () =>
+    withTables(2, { eu: 2, us: 1 }, async (kit, c) => {
+      await setHome(c, "eu", EU);
+      await put(c, "eu1", "absent", {});
+      await put(c, "eu1", "present", { v: 1 });
+      const declare = async (value: unknown): Promise<void> => {
+        const columns = [{ name: "v", type: "json", path: ["v"], default: value }];
+        expect((await sendJson(c, "eu1", "PUT", "/v1/tables/t", { bucket: "b", columns })).status).toBe(200);
+        await c.kernel.sleep(1_000);
+        await kit.built();
+        expect(await kit.status("us1")).toMatchObject({ columns });
+        expect(await kit.ask("us1")).toEqual({ absent: value, present: 1 });
+      };
+      await declare({ b: 0.5, a: [] });
+      const watched = await kit.watch("us1");
+      await declare(false);
+      await put(c, "eu2", "later", {});
+      await c.kernel.sleep(2_000);
+      expect(watched.history.at(-1)).toEqual({ absent: false, present: 1, later: false });
+    }));
+
   it("follows expiry and policies", () =>
     withTables(2, { eu: 2, us: 1 }, async (kit, c) => {
       await setHome(c, "eu", EU);

@@ -20,7 +20,7 @@ import { ISSUERS_MAX } from "../../../src/core/metadata/issuers.ts";
 import { SCHEMA_BYTES_MAX, SCHEMAS_MAX } from "../../../src/core/metadata/record-schemas.ts";
 import { MANY_BYTES_MAX, MAX } from "../../../src/core/metadata/schemas.ts";
 import type { ControlState } from "../../../src/core/metadata/state.ts";
-import { COLUMNS_MAX, PATH_CHARS_MAX, TABLES_MAX } from "../../../src/core/metadata/tables.ts";
+import { COLUMNS_MAX, DEFAULT_CHARS_MAX, PATH_CHARS_MAX, TABLES_MAX } from "../../../src/core/metadata/tables.ts";
 import { TEXT_BYTES_MAX, TEXTS_MAX } from "../../../src/core/metadata/texts.ts";
 import { Cluster, FOUNDING, foundersOf, hashOfText, instanceOf, nodeNamed } from "./cluster.ts";
 
@@ -113,8 +113,9 @@ function fullest(): Cluster {
   for (let i = 0; i < MAX.buckets; i++) cluster.ok("set-bucket", { bucket: bucketNamed(i), settings }, envelope);
   const columns = Array.from({ length: COLUMNS_MAX }, (_, i) => ({
     name: `c${i}`.padEnd(63, "c"),
-    type: "boolean" as const,
+    type: "text" as const,
     path: ["€".repeat(PATH_CHARS_MAX / COLUMNS_MAX - 1)],
+    defaultJson: JSON.stringify("€".repeat(DEFAULT_CHARS_MAX / COLUMNS_MAX - 2)),
   }));
   const indexes = Array.from({ length: 8 }, () => columns.slice(0, 4).map(({ name }) => name));
   const declaration = { bucket: bucketNamed(0), prefix: "€".repeat(128), columns, indexes };

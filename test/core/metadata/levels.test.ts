@@ -31,6 +31,14 @@ it("a home with the public hash takes level 4", () => {
   expect([levelNeeded({ kind: "set-home" }), levelNeeded({ kind: "set-home", publicHash: true })]).toEqual([3, 4]);
 });
 
+it("a table needs level 6 only if a column has a default", () => {
+  const column = { name: "n", type: "integer" as const, path: ["n"] };
+  const levels = [column, { ...column, defaultJson: "0" }].map((one) =>
+    levelNeeded({ kind: "set-table", declaration: { columns: [one] } }),
+  );
+  expect(levels).toEqual([2, 6]);
+});
+
 /** The highest level that a released version knows. */
 const RELEASED = 2;
 

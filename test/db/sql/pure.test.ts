@@ -96,6 +96,20 @@ describe("a record as it is stored", () => {
     expect(storedRow(declaration, { ...stored, body: null })).toBe("unclear");
   });
 
+  it.each([
+    ["nothing", rowOf(["other", register("1")]), 1.5],
+    ["nothing inside a JSON value", rowOf(["", register("{}")]), 1.5],
+    ["0", rowOf(["a", register("0")]), 0],
+    ["null", rowOf(["a", register("null")]), null],
+    ["another type", rowOf(["a", register('"x"')]), null],
+    ["bytes", rowOf(["a", { kind: "register", contentType: "image/png", bytes: utf8("1") }]), null],
+  ])("has a column's default only if there is nothing at the path: %s", (_, row, value) => {
+    const table = { ...declaration, columns: [{ name: "a", type: "real" as const, path: ["a"], defaultJson: "1.5" }] };
+    const stored = { bucket: "b", key: "k", slot: 0, conflict: false, body: encodeRow(row) };
+    const rows = [storedRow(table, stored), tableRow(table, "k", { row }, LWW)];
+    expect(rows).toMatchObject([{ values: [value] }, { values: [value] }]);
+  });
+
   it("that ends is for the replica", () => {
     const row = rowOf(["", register("1")], ["", { kind: "expiry", atMs: 9, own: 1, seen: [] }]);
     expect(storedRow(declaration, { bucket: "b", key: "k", slot: 0, conflict: false, body: encodeRow(row) })).toBe(

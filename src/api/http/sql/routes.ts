@@ -72,7 +72,11 @@ export function queryRoutes(api: Api): Route[] {
       summary:
         "Declares a table that shows the records of a bucket as rows. Until it is built, queries use its earlier version",
       body: { [JSON_BODY]: tableRequestSchema },
-      answers: { 200: "committed: every node builds it, or its home's table replicas", 412: "`version-mismatch`" },
+      answers: {
+        200: "committed: every node builds it, or its home's table replicas",
+        409: "`bucket-encrypted`, `table-full`, `level-not-final`",
+        412: "`version-mismatch`",
+      },
       handle: (call, id) => putTable(api, call, id),
     },
     {

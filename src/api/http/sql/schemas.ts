@@ -1,11 +1,11 @@
 import { z } from "@hono/zod-openapi";
-import { columnSchema, tableSchema } from "../../../core/metadata/tables.ts";
+import { columnSchema, TABLE_SHAPE } from "../../../core/metadata/tables.ts";
 import { errorType } from "../problem-schemas.ts";
 
 // Schemas of the responses about SQL tables and queries.
 
 const count = z.int().min(0);
-const agreed = { table: z.string(), version: count, ...tableSchema.shape };
+const agreed = { table: z.string(), version: count, ...TABLE_SHAPE };
 
 export const tableSet = z.object(agreed).openapi("TableSet");
 const progress = {

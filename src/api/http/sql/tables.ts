@@ -1,5 +1,5 @@
 import { ProblemError } from "../../../core/kernel/problem-error.ts";
-import { type Declaration, tableName, tableRequestSchema } from "../../../core/metadata/tables.ts";
+import { type Declaration, declarationOf, tableName, tableRequestSchema } from "../../../core/metadata/tables.ts";
 import { check, type Reads, seesProgress, type TableStatus, type View } from "../../../db/api.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";
 import { type Api, baseHeaders, jsonResponse } from "../handler/api.ts";
@@ -29,7 +29,7 @@ export async function putTable(api: Api, call: HttpRequest, name: string): Promi
   const forwarded = redirectToLeader(api, call);
   if (forwarded) return forwarded;
   const table = check(tableName, name, "bad-table");
-  const declaration = check(tableRequestSchema, await readSmallJson(call, BODY_BYTES), "bad-table");
+  const declaration = declarationOf(check(tableRequestSchema, await readSmallJson(call, BODY_BYTES), "bad-table"));
   call.caller.must("policy", declaration.bucket);
   const existing = stateOf(api).tables.get(table);
   if (existing) call.caller.must("policy", existing.declaration.bucket);
@@ -80,7 +80,12 @@ function declarationView({ bucket, prefix, columns, indexes }: Declaration): { r
   return {
     bucket,
     ...(prefix !== undefined && { prefix }),
-    columns: columns.map(({ name, type, path }) => ({ name, type, path })),
+    columns: columns.map(({ name, type, path, defaultJson }) => ({
+      name,
+      type,
+      path,
+      ...(defaultJson !== undefined && { default: JSON.parse(defaultJson) }),
+    })),
     indexes,
   };
 }

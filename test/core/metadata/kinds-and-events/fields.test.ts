@@ -73,6 +73,12 @@ const RELEASED_STATE: ControlState = {
   bucketKeys: new Map([...FULL_STATE.bucketKeys].map(([bucket, key]) => [bucket, withPlace(key)])),
   followers: new Map(),
   schemas: new Map(),
+  tables: new Map(
+    [...FULL_STATE.tables].map(([name, { declaration, ...table }]) => {
+      const columns = declaration.columns.map(({ defaultJson: _, ...column }) => column);
+      return [name, { ...table, declaration: { ...declaration, columns } }];
+    }),
+  ),
   roles: new Map(
     [...FULL_STATE.roles].map(([name, role]) => [name, { ...released(role), history: role.history.map(released) }]),
   ),

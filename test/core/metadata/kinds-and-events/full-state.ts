@@ -140,7 +140,7 @@ export const FULL_STATE: Full<ControlState> = {
     declaration: {
       bucket: "shop",
       prefix: "cart",
-      columns: [{ name: "n", type: "text", path: ["n"] }],
+      columns: [{ name: "n", type: "text", path: ["n"], defaultJson: '"none"' }],
       indexes: [["n"]],
     },
   }),
