@@ -1,9 +1,12 @@
 import { spawnSync } from "node:child_process";
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
+import { createServer } from "node:http";
+import type { AddressInfo } from "node:net";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import type { Browser, Locator, Page } from "playwright-core";
-import { afterAll, beforeAll, describe, expect, test } from "vitest";
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
+import { grantOf } from "../../src/security/auth/grant-text.ts";
 import { CHROMIUM, openBrowser, violationsOf } from "./browser.ts";
 import { json, RealCluster } from "./cluster.ts";
 import { starlingWith } from "./command.ts";
@@ -167,10 +170,130 @@ describe.skipIf(CHROMIUM === "")("operating from the console (skipped without ch
     await expectAccessible();
   });
 
+  /** The texts of a table's rows, with the heading first. */
+  const cellsOf = async (name: string, at: Page = page): Promise<string[][]> => {
+    const rows = await at.getByRole("region", { name, exact: true }).getByRole("row").all();
+    const texts = await Promise.all(rows.map((row) => row.locator("th, td").allInnerTexts()));
+    return texts.map((cells) => cells.map((text) => text.replaceAll(/\s+/g, " ").trim()));
+  };
+
+  async function expectNarrowWindowFits(): Promise<void> {
+    await page.setViewportSize({ width: 360, height: 800 });
+    expect(await page.evaluate("document.documentElement.scrollWidth")).toBe(360);
+    await expectAccessible();
+    await page.setViewportSize({ width: 1_280, height: 800 });
+  }
+
+  test("a folder shows its records' fields as columns, in the order of their schema and with its defaults", async () => {
+    const properties = { title: { type: "string" }, status: { default: "open" }, visits: {}, unused: {} };
+    await api("PUT /v1/schemas/field?prefix=job/", { properties });
+    await api("PUT /v1/schemas/field?prefix=job/other", { type: "object" });
+    const update = (field: string, op: object): object => ({ op: "update", field, ops: [op] });
+    const ops = [
+      update("title", { op: "assign", value: "Roof" }),
+      update("visits", { op: "increment", by: 2 }),
+      update("urgent", { op: "enable" }),
+      update("tags", { op: "add", elements: ["a", "b", "c", "d"] }),
+      update("site", update("city", { op: "assign", value: "Oslo" })),
+    ];
+    await api("POST /v1/ops/field/job/1", { ops });
+    const photo = { method: "PUT", headers: { "content-type": "image/png" }, body: "12345" };
+    expect((await fetch(`${url}/v1/files/field/job/1?field=photo&name=roof.png`, photo)).ok).toBe(true);
+    await api("PUT /v1/kv/field/job/2", { title: "Door", status: null });
+    await api("PUT /v1/kv/field/job/3", "only a text");
+    await api("PUT /v1/kv/field/job/other", { title: "Gate" });
+    await open("folder/field/job%2F");
+    await expect
+      .poll(async () => (await cellsOf("Records of field")).map((row) => row.slice(0, -1)), SLOW)
+      .toEqual([
+        ["key", "value", "title", "status", "visits", "photo", "site", "tags", "urgent", "data type"],
+        ["1", "", "Roof", "open (default)", "2", "roof.png 5 B", "city: Oslo", "a b c +1", "true", "map"],
+        ["2", "", "Door", "null", "–", "–", "–", "–", "–", "register"],
+        ["3", "only a text", "", "", "", "", "", "", "", "register"],
+        ["other", "", "Gate", "–", "–", "–", "–", "–", "–", "register"],
+      ]);
+    await expectAccessible();
+    await expectNarrowWindowFits();
+  });
+
+  test("a folder's columns are bounded, and their names and values stay text", async () => {
+    const names = [HOSTILE, "__proto__", "", "\u202Eeltit", "n".repeat(1_000)];
+    const odd = Object.fromEntries(names.map((name) => [name, `${name}x`]));
+    await api("PUT /v1/kv/odd/a", Object.fromEntries(Array.from({ length: 500 }, (_, i) => [`rare${i}`, i])));
+    for (const key of ["b", "c"]) await api(`PUT /v1/kv/odd/${key}`, odd);
+    await open("data/odd");
+    await shows("The table shows 20 of 505 fields.");
+    const [heads = [], , cells = []] = await cellsOf("Records of odd");
+    expect(heads).toHaveLength(23);
+    expect(heads.slice(1, 6)).toEqual([HOSTILE, "__proto__", '""', '"\\u202eeltit"', `${"n".repeat(30)}…`]);
+    expect(cells.slice(1, 6)).toEqual([`${HOSTILE}x`, "__proto__x", "x", "\u202Eeltitx", `${"n".repeat(120)}…`]);
+    await expectNarrowWindowFits();
+  });
+
+  test("roles, issuers and schemas are listed, and a missing right is explained", async () => {
+    const rights = ["read:staff", "create(author={sub}):staff/note/{sub}/"];
+    await api("PUT /v1/roles/technician", { grants: rights.map(grantOf) });
+    const provider = createServer((_, response) => response.writeHead(404).end());
+    await new Promise<void>((resolve) => provider.listen(0, "127.0.0.1", resolve));
+    onTestFinished(() => void provider.close());
+    const issuer = `http://127.0.0.1:${(provider.address() as AddressInfo).port}`;
+    await api("PUT /v1/issuers/staff", { url: issuer, audiences: [HOSTILE], roles: ["technician"] });
+    const properties = { text: { type: "string", maxLength: 200 }, [HOSTILE]: { enum: ["a", "b"], default: "a" } };
+    const schema = { type: "object", required: ["text"], properties };
+    const { version } = await api("PUT /v1/schemas/staff?prefix=note/", schema);
+    const fields = [
+      ["field", "allows", "presence"],
+      ["text", "string (length at most 200)", "required"],
+      [HOSTILE, '"a" or "b"', 'default "a"'],
+    ];
+    await page.goto(`${url}/console/`);
+    await page.getByRole("link", { name: "Roles & schemas" }).click();
+    await expect.poll(() => cellsOf("Roles"), SLOW).toContainEqual(["technician", rights.join(" ")]);
+    await expect
+      .poll(() => cellsOf("Issuers"), SLOW)
+      .toContainEqual(["staff", issuer, HOSTILE, "technician", expect.stringMatching(/^0 .*404/)]);
+    await expect.poll(() => cellsOf("Fields of staff/note/"), SLOW).toEqual(fields);
+    await shows(`Version ${version}, set by`);
+    await page.getByText("All rules, as JSON Schema").last().click();
+    expect(JSON.parse(await page.innerText(".source pre"))).toEqual(schema);
+    await expectAccessible();
+    await expectNarrowWindowFits();
+
+    await open("roles", reader);
+    await shows("You may not list roles: that needs the right admin.", reader);
+    await shows("You may not list issuers: that needs the right admin.", reader);
+    await expect.poll(() => cellsOf("Fields of staff/note/", reader), SLOW).toEqual(fields);
+    await expectAccessible(reader);
+  });
+
+  test("schemas are paged and searched", async () => {
+    for (let i = 10; i < 21; i++) await api(`PUT /v1/schemas/many?prefix=${i}/`, { type: "integer" });
+    const places = (): Promise<string[]> => page.locator("main h3").allInnerTexts();
+    await open("roles");
+    await page.getByLabel("Bucket or prefix contains").fill("many/");
+    await expect.poll(places, SLOW).toEqual(Array.from({ length: 10 }, (_, i) => `many/${10 + i}/`));
+    await button("More").click();
+    await expect.poll(places, SLOW).toEqual(["many/20/"]);
+    await shows("Each record: integer");
+  });
+
+  test("a caller who may read only some keys sees their fields, but no schemas", async () => {
+    await api("PUT /v1/roles/guest", { grants: [grantOf("read:public/page/")] });
+    await api("PUT /v1/kv/public/page/1", { title: "Welcome" });
+    const guest = await pageOf("guest");
+    onTestFinished(() => guest.close());
+    await open("folder/public/page%2F", guest);
+    await expect
+      .poll(async () => (await cellsOf("Records of public", guest)).map((row) => row[1]), SLOW)
+      .toEqual(["title", "Welcome"]);
+    await open("roles", guest);
+    await shows("You may not list schemas: that needs the right to read a whole bucket.", guest);
+  });
+
   test.each([1_600, 1_250, 1_024])("the menu has one line at %i pixels", async (width) => {
     await page.setViewportSize({ width, height: 800 });
     const boxes = await Promise.all((await page.locator("nav a").all()).map((link) => link.boundingBox()));
-    expect([boxes.length, new Set(boxes.map((box) => box?.y)).size]).toEqual([11, 1]);
+    expect([boxes.length, new Set(boxes.map((box) => box?.y)).size]).toEqual([12, 1]);
     expect(await page.evaluate("document.documentElement.scrollWidth")).toBe(width);
   });
 });

@@ -260,6 +260,7 @@ describe.skipIf(CHROMIUM === "")("the console in a browser (skipped without chro
       "#/data/shop",
       "#/data/shop/big",
       "#/query",
+      "#/roles",
       "#/services",
       "#/services/web",
       "#/activity",

@@ -29,6 +29,20 @@ export function isObject(value: Json | undefined): value is { readonly [name: st
   return typeof value === "object" && value !== null && !Array.isArray(value) && !JSON_WITH_RAW.isRawJSON?.(value);
 }
 
+export function isNumber(value: Json | undefined): boolean {
+  return typeof value === "number" || (JSON_WITH_RAW.isRawJSON?.(value) ?? false);
+}
+
+/** Characters that are invisible, or that change the direction of text. Some scripts need the two joiners in ordinary words. */
+const INVISIBLE = /(?![\u200c\u200d])[\p{Cc}\p{Cf}]/gu;
+
+/** Formats a name for display. A name that is empty, or has characters that a reader couldn't see, is written as a JSON string. */
+export function nameText(name: string): string {
+  const isPlain = name !== "" && name === name.trim() && name.search(INVISIBLE) < 0;
+  const escaped = (unit: string): string => `\\u${unit.charCodeAt(0).toString(16).padStart(4, "0")}`;
+  return isPlain ? name : JSON.stringify(name).replace(INVISIBLE, (found) => found.split("").map(escaped).join(""));
+}
+
 /** Formats a value for display. Strings get no quotes. */
 export function textOf(value: Json | undefined): string {
   if (value === undefined) return "absent";

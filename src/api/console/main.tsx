@@ -16,6 +16,7 @@ import { Nodes } from "./screens/nodes.tsx";
 import { Overview } from "./screens/overview.tsx";
 import { Policies } from "./screens/policies.tsx";
 import { Query } from "./screens/query.tsx";
+import { RolesAndSchemas } from "./screens/roles.tsx";
 import { Services } from "./screens/services.tsx";
 
 // The entry point of the console, the web page for operators: the login check, the navigation, and the choice of a screen by the URL.
@@ -27,9 +28,10 @@ const SCREENS = [
   ["buckets", "Buckets"],
   ["backups", "Backups"],
   ["conflicts", "Conflicts"],
-  ["policies", "Policies"],
+  ["policies", "Conflict policies"],
   ["data", "Data"],
   ["query", "Query"],
+  ["roles", "Roles & schemas"],
   ["services", "Services"],
   ["activity", "Activity"],
 ] as const;
@@ -142,6 +144,8 @@ function Screen({ screen, rest, status, summary }: ScreenProps) {
       return <Folder bucket={first ?? ""} within={others.join("/")} key={rest.join("/")} />;
     case "query":
       return <Query />;
+    case "roles":
+      return <RolesAndSchemas />;
     case "services":
       return <Services service={first} key={first} />;
     case "activity":

@@ -1,6 +1,6 @@
 import { useEffect, useRef, useState } from "preact/hooks";
 import { type Json, parseJson } from "./json.ts";
-import type { ResponseAt } from "./response-types.ts";
+import type { ResponseAt, ResponseOf } from "./response-types.ts";
 
 // The console's HTTP client. The console gets all its data through the public API of the node that served it.
 
@@ -130,6 +130,26 @@ export function usePolled<P extends string>(path: P | null, everyMs?: number): W
   // Data from another path must not be shown for this one.
   const { path: _, ...known } = state.path === path ? state : { path, atMs: 0 };
   return { ...known, refresh: () => refetch.current() };
+}
+
+/** Like `usePolled`, but stops once the node has refused the caller, so that an open page doesn't fill the audit log with refusals. */
+export function usePolledUntilRefused<P extends string>(path: P, everyMs: number): Watched<ResponseAt<"GET", P>> {
+  const [refusal, setRefusal] = useState<Problem>();
+  const watched = usePolled(refusal ? null : path, everyMs);
+  useEffect(() => {
+    if (watched.problem?.status === 403) setRefusal(watched.problem);
+  }, [watched.problem]);
+  return refusal ? { ...watched, problem: refusal } : watched;
+}
+
+/** Returns the API path of one version of a schema. A version never changes, so it needs no polling. */
+export function schemaPath({
+  bucket,
+  prefix,
+  version,
+}: ResponseOf<"GET /v1/schemas">["schemas"][number]): `/v1/schemas/${string}?${string}` {
+  const query = new URLSearchParams({ ...(prefix !== undefined && { prefix }), version: String(version) });
+  return `/v1/schemas/${encodeURIComponent(bucket)}?${query}`;
 }
 
 /** Returns the API path of a key. Slashes stay; keys that a URL would change are sent as `key64`. */

@@ -1,8 +1,8 @@
-import type { ComponentChildren } from "preact";
+import type { ComponentChildren, VNode } from "preact";
 import { useState } from "preact/hooks";
 import { hrefOf } from "./hash-route.ts";
-import { type Json, textOf } from "./json.ts";
-import { nodeNowMs, type Problem } from "./node.ts";
+import { type Json, nameText, textOf } from "./json.ts";
+import { nodeNowMs, type Problem, type Watched } from "./node.ts";
 import { quoted } from "./resolution.ts";
 import type { DotView } from "./response-types.ts";
 
@@ -33,6 +33,22 @@ export function Value({ value, cut = SHOWN_CHARS, isBrief = false }: ValueProps)
       </button>
     </>
   );
+}
+
+/** Shows a name that users chose, so that it can't look like another name. */
+export function Name({ text, cut = Infinity }: { text: string; cut?: number }) {
+  return <bdi>{text.length > cut ? `${nameText(text.slice(0, cut))}…` : nameText(text)}</bdi>;
+}
+
+export function amountText(value: number): string {
+  return value >= 10 || Number.isInteger(value) ? grouped(Math.round(value)) : value.toFixed(1);
+}
+
+const SIZE_UNITS = ["B", "KiB", "MiB", "GiB", "TiB"];
+
+export function sizeText(bytes: number): string {
+  const unit = Math.min(SIZE_UNITS.length - 1, Math.floor(Math.log2(Math.max(1, bytes)) / 10));
+  return `${amountText(bytes / 1_024 ** unit)} ${SIZE_UNITS[unit]}`;
 }
 
 export function grouped(count: number): string {
@@ -93,6 +109,26 @@ export function Waiting({ problem, title }: { problem?: Problem | undefined; tit
   );
 }
 
+interface ListingProps<T> {
+  readonly of: Watched<T>;
+  /** What is listed, in the plural. */
+  readonly what: string;
+  /** The right that the request needs. */
+  readonly needs: string;
+  readonly children: (data: T) => ComponentChildren;
+}
+
+/** One of several lists on a screen. A missing right is explained, and isn't shown as a failure. */
+export function Listing<T>({ of: { data, problem }, what, needs, children }: ListingProps<T>) {
+  if (problem?.status === 403)
+    return (
+      <p class="unsure">
+        You may not list {what}: that needs {needs}.
+      </p>
+    );
+  return data === undefined ? <Waiting problem={problem} /> : children(data);
+}
+
 interface MeterProps {
   readonly value: number;
   readonly max: number;
@@ -141,7 +177,8 @@ export function Table({
   numbers = [],
   isStacked = false,
 }: {
-  heads: readonly string[];
+  /** Each is a text, or a complete `th`. */
+  heads: readonly (string | VNode)[];
   /** The headings of the columns that are aligned to the right. */
   numbers?: readonly string[];
   children: ComponentChildren;
@@ -155,11 +192,15 @@ export function Table({
       <table>
         <thead>
           <tr>
-            {heads.map((head) => (
-              <th scope="col" key={head} class={numbers.includes(head) ? "number" : undefined}>
-                {head}
-              </th>
-            ))}
+            {heads.map((head) =>
+              typeof head !== "string" ? (
+                head
+              ) : (
+                <th scope="col" key={head} class={numbers.includes(head) ? "number" : undefined}>
+                  {head}
+                </th>
+              ),
+            )}
           </tr>
         </thead>
         <tbody>{children}</tbody>

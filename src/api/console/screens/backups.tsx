@@ -1,9 +1,8 @@
 import { useState } from "preact/hooks";
 import { Refusal, useAction } from "../action.tsx";
 import { send, usePolled } from "../node.ts";
-import { Ago, Field, grouped, Meter, Table, Terminal, Waiting } from "../parts.tsx";
+import { Ago, Field, grouped, Meter, sizeText, Table, Terminal, Waiting } from "../parts.tsx";
 import type { ResponseOf } from "../response-types.ts";
-import { sizeText } from "./last-hour.tsx";
 
 type Run = ResponseOf<"POST /v1/backup">;
 

@@ -1,9 +1,8 @@
 import { useState } from "preact/hooks";
 import { hrefOf } from "../hash-route.ts";
 import { usePolled } from "../node.ts";
-import { Field, grouped, Meter, Pager, Table, Terminal, Waiting } from "../parts.tsx";
+import { Field, grouped, Meter, Pager, sizeText, Table, Terminal, Waiting } from "../parts.tsx";
 import type { ResponseOf } from "../response-types.ts";
-import { sizeText } from "./last-hour.tsx";
 import { Moves, useMoves } from "./moves.tsx";
 
 export type BucketView = ResponseOf<"GET /v1/buckets">["buckets"][number];

@@ -1,12 +1,10 @@
 import { useState } from "preact/hooks";
 import { hrefOf } from "../hash-route.ts";
 import { usePolled } from "../node.ts";
-import { Field, grouped, Pager, Table, Terminal, Trail, Value, Waiting } from "../parts.tsx";
+import { Field, grouped, Pager, Table, Terminal, Trail, Waiting } from "../parts.tsx";
 import { quoted } from "../resolution.ts";
-import type { ResponseOf } from "../response-types.ts";
 import { Record } from "./record.tsx";
-
-type Item = ResponseOf<"GET /v1/kv/{bucket}">["items"][number];
+import { RecordTable, usePageSchema } from "./record-table.tsx";
 
 /** The data browser: shows all buckets, the keys of one bucket, or one record. */
 export function Data({ bucket, recordKey }: { bucket: string | undefined; recordKey: string | undefined }) {
@@ -47,6 +45,7 @@ export function Folder({ bucket, within }: { bucket: string; within: string }) {
   if (cursor !== undefined) query.set("cursor", cursor);
   const path = `/v1/kv/${encodeURIComponent(bucket)}?${query}` as const;
   const { data, problem } = usePolled(path, 4_000);
+  const schema = usePageSchema(bucket, data?.items ?? []);
   const folders = data?.folders ?? [];
   return (
     <>
@@ -65,51 +64,10 @@ export function Folder({ bucket, within }: { bucket: string; within: string }) {
       {!data && <Waiting problem={problem} />}
       {data && data.items.length + folders.length === 0 && <p>No record here{typed !== "" && " has this prefix"}.</p>}
       {data && data.items.length + folders.length > 0 && (
-        <Table heads={["key", "type", "bytes", "value"]} numbers={["bytes"]} label={`Records of ${bucket}`}>
-          {folders.map((folder) => (
-            <tr key={folder}>
-              <th scope="row" class="record">
-                <a href={hrefOf("folder", bucket, folder)}>
-                  <bdi>{folder.slice(within.length)}</bdi>
-                </a>
-              </th>
-              <td class="quiet">folder</td>
-              <td />
-              <td />
-            </tr>
-          ))}
-          {data.items.map((item) => (
-            <Row key={item.key} bucket={bucket} within={within} item={item} />
-          ))}
-        </Table>
+        <RecordTable bucket={bucket} within={within} folders={folders} items={data.items} schema={schema} />
       )}
       <Pager after={after} next={data?.cursor} go={setAfter} />
       <Terminal path={path} command={`kv ls ${quoted(bucket)}${prefix && ` --prefix ${quoted(prefix)}`}`} />
     </>
-  );
-}
-
-function Row({ bucket, within, item }: { bucket: string; within: string; item: Item }) {
-  const { key, type, sizeBytes, conflict, value } = item;
-  return (
-    <tr>
-      <th scope="row" class="record">
-        <a href={hrefOf("data", bucket, key)}>
-          <bdi>{key.slice(within.length) || key}</bdi>
-        </a>
-        {conflict !== undefined && (
-          <a class="unsure aside" href={hrefOf("conflicts", conflict)}>
-            in conflict
-          </a>
-        )}
-      </th>
-      <td>{type}</td>
-      <td class="number">{sizeBytes === undefined ? "" : grouped(sizeBytes)}</td>
-      <td>
-        <div class="line">
-          <Value value={value} cut={120} isBrief />
-        </div>
-      </td>
-    </tr>
   );
 }

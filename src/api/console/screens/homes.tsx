@@ -1,7 +1,6 @@
 import { usePolled, type Watched } from "../node.ts";
-import { grouped, Table, Terminal, Waiting } from "../parts.tsx";
+import { grouped, sizeText, Table, Terminal, Waiting } from "../parts.tsx";
 import type { ResponseOf, Status } from "../response-types.ts";
-import { sizeText } from "./last-hour.tsx";
 import { Moves, useMoves } from "./moves.tsx";
 import { PausedRebalancing } from "./warnings.tsx";
 

@@ -1,5 +1,5 @@
 import { usePolled } from "../node.ts";
-import { grouped, Table } from "../parts.tsx";
+import { amountText, sizeText, Table } from "../parts.tsx";
 import type { LastHour } from "../response-types.ts";
 
 /** The polling interval. Nodes report every 5 s, and the node that serves the console aggregates the reports in steps of 20 s. */
@@ -103,15 +103,4 @@ function shownSteps({ nodes, stepSeconds }: LastHour): number {
 
 function highest(values: Values): number {
   return Math.max(0, ...values.map((value) => value ?? 0));
-}
-
-function amountText(value: number): string {
-  return value >= 10 || Number.isInteger(value) ? grouped(Math.round(value)) : value.toFixed(1);
-}
-
-const UNITS = ["B", "KiB", "MiB", "GiB", "TiB"];
-
-export function sizeText(bytes: number): string {
-  const unit = Math.min(UNITS.length - 1, Math.floor(Math.log2(Math.max(1, bytes)) / 10));
-  return `${amountText(bytes / 1_024 ** unit)} ${UNITS[unit]}`;
 }

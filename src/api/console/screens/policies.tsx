@@ -40,7 +40,10 @@ export function Policies() {
         conflicts by itself, Starling writes that value, and the conflict ends.
       </p>
       {data.policies.length > 0 && (
-        <Table heads={["keys that begin with", "readers see", "settles by itself", "set by", "when"]} label="Policies">
+        <Table
+          heads={["keys that begin with", "readers see", "settles by itself", "set by", "when"]}
+          label="Conflict policies"
+        >
           {data.policies.map(({ bucket, prefix, policy, by, reason, at }: Set) => (
             <tr key={`${bucket}/${prefix ?? ""}`}>
               <th scope="row" class="record">
