@@ -1,7 +1,7 @@
 // Uploads and downloads of the online client.
 
 import { StarlingError } from "./errors.ts";
-import { type AskForUpload, downloadOf, PART_MS, UPLOAD_TRIES, upload } from "./files.ts";
+import { downloadOf, PART_MS, Pace, UPLOAD_TRIES, type Uplink, upload } from "./files.ts";
 import { fileOf } from "./portable-files.ts";
 import type { FileHost, Files } from "./recorder.ts";
 import type { Place } from "./routes.ts";
@@ -9,7 +9,7 @@ import { newName, type Placed, pause, type Transport } from "./transport.ts";
 import type { AttachedFile, DownloadOptions } from "./types.ts";
 import type { Written } from "./write-order.ts";
 
-// If no node responds, a part is retried after each of these pauses.
+// If no node responds, an upload continues after each of these pauses. They begin again when it gets further.
 const PAUSES_MS = [0, 1_000, 4_000];
 
 export const FILE_HOST: FileHost = { newName, fileOf };
@@ -26,9 +26,9 @@ export async function withUploads(
   write: () => Promise<Response>,
 ): Promise<Response> {
   if (Object.keys(files).length === 0) return write();
-  const send = uploadSender(transport, routing);
+  const uplink = uplinkOf(transport, routing);
   for (let tries = 0; ; tries++) {
-    for (const { bucket, key, ops = [] } of items) await upload(send, bucket, key, ops, files);
+    for (const { bucket, key, ops = [] } of items) await upload(uplink, bucket, key, ops, files);
     try {
       return await write();
     } catch (error) {
@@ -37,19 +37,18 @@ export async function withUploads(
   }
 }
 
-function uploadSender(transport: Transport, routing: Routing): AskForUpload {
+function uplinkOf(transport: Transport, routing: Routing): Uplink {
   const timeoutMs = Math.max(PART_MS, transport.options.timeoutMs ?? 0);
   const headers = { "content-type": "application/octet-stream" };
-  return async (path, init) => {
-    const request = init.body ? { ...init, headers, timeoutMs } : init;
-    for (let tries = 0; ; tries++)
-      try {
-        return await transport.stage({ ...request, ...routing, path });
-      } catch (error) {
-        const pauseMs = PAUSES_MS[tries];
-        if ((error as StarlingError).slug !== "no-answer" || pauseMs === undefined) throw error;
-        await pause(pauseMs, undefined);
-      }
+  return {
+    send: (path, init) => transport.stage({ ...init, ...(init.body && { headers, timeoutMs }), ...routing, path }),
+    pace: new Pace(),
+    async beforeRetry(error, failures) {
+      const pauseMs = PAUSES_MS[failures];
+      const mayPass = ["no-answer", "wrong-offset"].includes((error as StarlingError).slug);
+      if (!mayPass || pauseMs === undefined) throw error;
+      await pause(pauseMs, undefined);
+    },
   };
 }
 

@@ -36,6 +36,7 @@ const STATUS = new Map<string, number>([
   ["upload-incomplete", 409],
   ["too-many-uploads", 409],
   ["wrong-hash", 409],
+  ["wrong-offset", 409],
   ["file-exists", 409],
   ["file-gone", 409],
   ["file-too-large", 413],

@@ -85,6 +85,18 @@ describe.each<[string, () => void, Sources]>([
   });
 });
 
+test("a node that takes no fragments gets the whole part again after a break", async () => {
+  const node = fakeNode();
+  const queries: string[] = [];
+  const send: typeof node.fetch = (url, init) =>
+    init?.method === "PUT" && queries.push(String(url).replace(/.*upload=[^&]*/, "")) === 1
+      ? Promise.reject(new TypeError("fetch failed"))
+      : node.fetch(url, init);
+  const bucket = connect({ nodes: ["http://eu"], fetch: send }).bucket<Files>("b");
+  await bucket.at("k").edit((it) => it.attach(LARGE));
+  expect([queries, md5(Buffer.concat(node.parts))]).toEqual([["&part=0", "&part=0", "&part=1"], md5(LARGE)]);
+});
+
 test("a File of Expo that has grown since `attach` is refused", async () => {
   likeReactNative();
   let bytes = new Uint8Array(1);

@@ -338,6 +338,7 @@ export const ERROR_TYPES: readonly string[] = [
   "wrong-engine",
   "wrong-hash",
   "wrong-key",
+  "wrong-offset",
   "wrong-size",
   "wrong-state",
   "wrong-type",

@@ -1,5 +1,5 @@
 import { StarlingError } from "../errors.ts";
-import { type AskForUpload, PART_MS, UPLOAD_TRIES, upload } from "../files.ts";
+import { type AskForUpload, PART_MS, Pace, UPLOAD_TRIES, upload } from "../files.ts";
 import { CHARS_MAX, type Ending, joined, nameOf, numberIn, type Wire } from "./batch.ts";
 import type { Link } from "./connection.ts";
 import { dependentsOf } from "./dependent-edits.ts";
@@ -54,6 +54,7 @@ export class Sender {
   #uploaded = "";
   /** How often nodes have reported missing parts of the first edit's files. */
   #timesIncomplete = 0;
+  #pace?: Pace;
 
   constructor(store: LocalStore, link: Link, save: Save) {
     this.#store = store;
@@ -252,9 +253,10 @@ export class Sender {
     // An upload may outlast a token, so each part asks for one.
     const request: AskForUpload = async (path, init) =>
       link.within(end, (await link.to(node, end))(path, init), PART_MS);
+    this.#pace ??= new Pace(edit.n <= (this.#store.lastInherited ?? 0));
     for (const [item, { key, ops }] of joined([edit]).entries())
       try {
-        await upload(request, link.bucket, key, ops, edit.files ?? {});
+        await upload({ send: request, pace: this.#pace }, link.bucket, key, ops, edit.files ?? {});
       } catch (error) {
         if (!(error instanceof StarlingError)) throw error;
         // No wait helps a file that can't be read or a key that no URL holds, and the queue must not wait for an upgrade of the cluster.

@@ -176,6 +176,9 @@ export const FEATURES = {
   /** A `Starling-Context` names the counts of a counter however often nodes have restarted. Below this level, a delete
    *  or reset gets 400 `bad-context` if its context had no room for the counts, and the counter has changed since. */
   compactNames: 6,
+  /** A part of an upload can be [sent in fragments](docs/build/files.md#send-a-part-in-fragments). Below this level, a
+   *  client repeats an interrupted part of 4 MiB from its start. */
+  partFragments: 6,
 } as const;
 
 export type Feature = keyof typeof FEATURES;

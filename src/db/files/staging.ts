@@ -11,7 +11,7 @@ import { type ClientWrite, mustBeOpen } from "../../replica/api.ts";
 import type { Pins } from "../../replica/chunks/chunk-store.ts";
 import type { Chunks } from "../../replica/chunks/chunks.ts";
 import { ChunkMissing } from "../../replica/chunks/fetch.ts";
-import { type Body, bodySchema, MANIFEST_TYPE, manifestIn } from "../../storage/blobs/manifest.ts";
+import { type Body, bodiesIn, bodySchema, MANIFEST_TYPE, manifestIn } from "../../storage/blobs/manifest.ts";
 import type { RowKey } from "../../storage/store.ts";
 import type { Context } from "../context.ts";
 import type { LocalShard } from "../local-shard.ts";
@@ -50,6 +50,14 @@ export interface Part {
 }
 
 export const partSchema: z.ZodType<Part> = z.object({ part: z.int().min(0), digest: z.string(), body: bodySchema });
+
+/** The fragments of a part that have arrived so far, as one body. An upload has at most one partial part. */
+export interface PartialPart {
+  readonly partOf: number;
+  readonly body: Body;
+}
+
+export const partialSchema: z.ZodType<PartialPart> = z.object({ partOf: z.int().min(0), body: bodySchema });
 
 /** The digest of a part as clients see it: in the form that `sha256sum` prints. */
 export function hashOfPart({ digest }: Part): string {
@@ -102,7 +110,7 @@ export class Staging {
   async admit(part: number, sizeBytes: number): Promise<string | undefined> {
     const { plane, env } = this.#local;
     const row = await this.read();
-    this.#checkQuota(row, part, sizeBytes);
+    this.#checkQuota(cellsOfPart(row, part), sizeBytes);
     if (row.cells.size === 0) await this.#checkUploadLimit();
     if (encryptionKeyIn(row) !== undefined || !isEncrypted(plane.state, this.#rowKey.bucket))
       return encryptionKeyIn(row);
@@ -117,15 +125,15 @@ export class Staging {
     return encryptionKeyIn(await this.read());
   }
 
-  /** Adds a part, and replaces an earlier part with the same number. */
-  async add(part: Part): Promise<void> {
+  /** Adds a part or the beginning of one, in place of what it supersedes. */
+  async add(part: Part | PartialPart): Promise<void> {
     const { chunkStore, fetcher } = this.#chunks;
     const row = await this.read();
-    this.#checkQuota(row, part.part, part.body.size);
+    const earlier = "partOf" in part ? partialCells(row) : cellsOfPart(row, part.part);
+    this.#checkQuota(earlier, part.body.size);
     // The sender may have encrypted the part for an upload that has ended since, or for which another node chose a key concurrently.
     const { key } = part.body;
     const keyOps = key !== undefined && encryptionKeyIn(row) === undefined ? [this.#newField(KEY_TYPE, key)] : [];
-    const earlier = [...row.cells.values()].filter((cell) => manifestIn(cell, partSchema)?.part === part.part);
     const removals = earlier.map(({ path }): Op => ({ path, removeAll: true }));
     await chunkStore.pinning(async (pins) => {
       await fetcher.hold(pins, part.body);
@@ -137,8 +145,9 @@ export class Staging {
   /** The parts whose chunks this node has or can get, by their numbers in order. The pins keep them. */
   async usableParts(row: Row, pins: Pins): Promise<Map<number, Part>> {
     const key = encryptionKeyIn(row);
-    const newestFirst = [...row.cells.values()].sort((a, b) => compareHlc(b.stamp.hlc, a.stamp.hlc));
-    const parts = newestFirst.flatMap((cell) => manifestIn(cell, partSchema) ?? []).sort((a, b) => a.part - b.part);
+    const parts = newestFirst(row)
+      .flatMap((cell) => manifestIn(cell, partSchema) ?? [])
+      .sort((a, b) => a.part - b.part);
     const usable = new Map<number, Part>();
     for (const [at, part] of parts.entries()) {
       const isNewest = parts[at - 1]?.part !== part.part;
@@ -148,6 +157,15 @@ export class Staging {
     return usable;
   }
 
+  /** The partial part, if this node has or can get its chunks. After a network partition, the newest one counts. */
+  async usablePartial(): Promise<PartialPart | null> {
+    const row = await this.read();
+    const [partial] = newestFirst(row).flatMap((cell) => manifestIn(cell, partialSchema) ?? []);
+    if (!partial || partial.body.key !== encryptionKeyIn(row)) return null;
+    const isHeld = await this.#chunks.chunkStore.pinning((pins) => tryToHold(this.#chunks, pins, partial.body));
+    return isHeld ? partial : null;
+  }
+
   /** Removes what `row` has of the upload. */
   async end(row: Row): Promise<void> {
     if (row.cells.size === 0) return;
@@ -155,17 +173,15 @@ export class Staging {
   }
 
   /** Uploads stay below the quota, although other writes may cross it once: a full bucket would refuse to attach them. */
-  #checkQuota(row: Row, part: number, sizeBytes: number): void {
+  #checkQuota(replaced: readonly Cell[], sizeBytes: number): void {
     const { bucket } = this.#rowKey;
     const { rules } = this.#local.replica.owners;
     const { closed = null, quotaBytes = null } = rules.byBucket?.get(bucket) ?? {};
     mustBeOpen(bucket, closed);
     if (quotaBytes === null) return;
-    const replaced = [...row.cells.values()]
-      .map((cell) => manifestIn(cell, partSchema))
-      .find((stored) => stored?.part === part);
+    const freedBytes = bodiesIn({ cells: replaced }).reduce((sum, { size }) => sum + size, 0);
     const usedBytes = rules.usedBytes(bucket);
-    if (usedBytes - (replaced?.body.size ?? 0) + sizeBytes < quotaBytes) return;
+    if (usedBytes - freedBytes + sizeBytes < quotaBytes) return;
     throw new InputError(
       "quota-exceeded",
       `bucket ${bucket} has ${usedBytes} bytes with its unfinished uploads, and ${sizeBytes} more would not fit its quota of ${quotaBytes}: delete records, or raise the quota`,
@@ -231,6 +247,21 @@ class HasKey extends InputError {
   constructor() {
     super("has-key", "this upload has its key");
   }
+}
+
+function newestFirst({ cells }: Row): Cell[] {
+  return [...cells.values()].sort((a, b) => compareHlc(b.stamp.hlc, a.stamp.hlc));
+}
+
+function partialCells({ cells }: Row): Cell[] {
+  return [...cells.values()].filter((cell) => manifestIn(cell, partialSchema));
+}
+
+/** The cells that have this part, or its beginning. */
+function cellsOfPart({ cells }: Row, part: number): Cell[] {
+  const numberIn = (cell: Cell): number | undefined =>
+    manifestIn(cell, partSchema)?.part ?? manifestIn(cell, partialSchema)?.partOf;
+  return [...cells.values()].filter((cell) => numberIn(cell) === part);
 }
 
 /** One key encrypts all parts of a file. If two nodes have each chosen one, the smaller wins, and the other's parts must be sent again. */

@@ -5,7 +5,16 @@ import type { Context } from "../context.ts";
 import { type LocalShard, livesHere } from "../local-shard.ts";
 import type { ShardOp } from "../router/shard-op.ts";
 import { asIs, jsonCodec } from "../router/wire.ts";
-import { chunksOfFiles, hashOfPart, type Part, partSchema, Staging, type Upload } from "./staging.ts";
+import {
+  chunksOfFiles,
+  hashOfPart,
+  type Part,
+  type PartialPart,
+  partialSchema,
+  partSchema,
+  Staging,
+  type Upload,
+} from "./staging.ts";
 
 // The upload operations that a holder runs for the node that serves the client. Each operation may be retried at another holder.
 
@@ -34,6 +43,23 @@ export const ADD_PART: ShardOp<Upload & { readonly added: Part }, null> = {
     await stagingAt(local, context, input).add(input.added);
     return null;
   },
+};
+
+export const ADD_PARTIAL: ShardOp<Upload & { readonly added: PartialPart }, null> = {
+  name: "upload-add-partial",
+  isRead: false,
+  codec: jsonCodec(asIs(uploadSchema.extend({ added: partialSchema })), NOTHING),
+  async run(local, context, input) {
+    await stagingAt(local, context, input).add(input.added);
+    return null;
+  },
+};
+
+export const GET_PARTIAL: ShardOp<Upload, PartialPart | null> = {
+  name: "upload-partial",
+  isRead: false,
+  codec: jsonCodec(asIs<Upload>(uploadSchema), asIs(partialSchema.nullable())),
+  run: async (local, context, input) => stagingAt(local, context, input).usablePartial(),
 };
 
 const detailsSchema = z.object({ part: z.int(), size: z.int(), hash: z.string() });

@@ -6,7 +6,16 @@ import type { RowKey } from "../../storage/store.ts";
 import type { Context } from "../context.ts";
 import { digestOfParts, filesIn } from "../files/attach.ts";
 import type { Upload } from "../files/staging.ts";
-import { ADD_PART, ADMIT_PART, DESCRIBE_PARTS, END_UPLOAD, LIST_PARTS, type PartDetails } from "../files/upload-ops.ts";
+import {
+  ADD_PART,
+  ADD_PARTIAL,
+  ADMIT_PART,
+  DESCRIBE_PARTS,
+  END_UPLOAD,
+  GET_PARTIAL,
+  LIST_PARTS,
+  type PartDetails,
+} from "../files/upload-ops.ts";
 import type { ObjectBodies } from "../objects/object-bodies.ts";
 import { retryDuringHandoff } from "../objects/object-router.ts";
 import { atOneShard } from "../router/one-shard.ts";
@@ -16,6 +25,7 @@ import {
   checkReference,
   checkUpload,
   type FileManifest,
+  FRAGMENT_BYTES_MIN,
   fileContent,
   fileIn,
   fileTooLarge,
@@ -46,6 +56,22 @@ export interface FileWrite extends WriteOptions {
   readonly source: AsyncIterable<Uint8Array>;
 }
 
+/** Where some bytes belong in an upload. */
+export interface Fragment {
+  readonly part: number;
+  /** From the start of the part. */
+  readonly offset: number;
+  readonly partSize: number;
+}
+
+/** What a holder has of an upload. */
+export type UploadStatus = {
+  readonly parts: number[];
+  /** Absent while a holder may be of a release without it, and so is `partial`. */
+  readonly details?: PartDetails[];
+  readonly partial?: { readonly part: number; readonly size: number } | null;
+};
+
 /** Uploads and downloads of the files of records. Bytes pass through this node a part at a time, and only holders store them. Callers
  *  have checked the bucket's name and the key. */
 export class Files {
@@ -59,6 +85,8 @@ export class Files {
     this.#bodies = bodies;
     router.serve(ADMIT_PART);
     router.serve(ADD_PART);
+    router.serve(ADD_PARTIAL);
+    router.serve(GET_PARTIAL);
     router.serve(LIST_PARTS);
     router.serve(DESCRIBE_PARTS);
     router.serve(END_UPLOAD);
@@ -78,12 +106,43 @@ export class Files {
     return digest;
   }
 
-  /** The parts that a holder has. There are no details while a holder may be of an earlier release. */
-  async parts(context: Context, upload: Upload): Promise<{ parts: number[]; details?: PartDetails[] }> {
-    if (!hasFeature(this.#router.everywhere.plane.state, "partDetails"))
-      return { parts: await this.#callHolder(LIST_PARTS, context, upload) };
+  /** Appends bytes to the upload's partial part, and resolves when they are on a holder's disk. With its last fragment,
+   *  the part is stored as if it had arrived whole. So a file's chunks and hash don't depend on where its upload broke. */
+  async putFragment(context: Context, upload: Upload, fragment: Fragment, bytes: Uint8Array): Promise<void> {
+    const { part, offset, partSize } = fragment;
+    this.#mustAccept(context, upload);
+    requireFeature(this.#router.everywhere.plane.state, "partFragments", "fragments of parts");
+    checkFragment(fragment, bytes.length);
+    const key = (await this.#callHolder(ADMIT_PART, context, { ...upload, part, size: partSize })) ?? undefined;
+    const partial = await this.#callHolder(GET_PARTIAL, context, upload);
+    const head = partial?.partOf === part && partial.body.key === key ? partial.body : undefined;
+    if (offset !== (head?.size ?? 0))
+      throw new InputError(
+        "wrong-offset",
+        `the next fragment of part ${part} begins at ${head?.size ?? 0}, not at ${offset}: list the upload's parts, and continue from there`,
+      );
+    await this.#bodies.withLease(upload, async (lease) => {
+      if (offset + bytes.length === partSize) {
+        const earlier: Uint8Array[] = [];
+        for await (const piece of head ? lease.read(head) : []) earlier.push(piece);
+        await this.putPart(context, upload, part, concatBytes([...earlier, bytes]));
+        return;
+      }
+      const tail = await lease.write(inSlices(bytes), { key, mayInline: false });
+      const bodies = (head ? [head, tail] : [tail]).map((body) => ({ record: upload, body }));
+      const added = { partOf: part, body: await lease.concat(bodies, key) };
+      await this.#callHolder(ADD_PARTIAL, context, { ...upload, added }, () => lease.gather());
+    });
+  }
+
+  async parts(context: Context, upload: Upload): Promise<UploadStatus> {
+    const { state } = this.#router.everywhere.plane;
+    if (!hasFeature(state, "partDetails")) return { parts: await this.#callHolder(LIST_PARTS, context, upload) };
     const details = await this.#callHolder(DESCRIBE_PARTS, context, upload);
-    return { parts: details.map(({ part }) => part), details };
+    const status = { parts: details.map(({ part }) => part), details };
+    if (!hasFeature(state, "partFragments")) return status;
+    const partial = await this.#callHolder(GET_PARTIAL, context, upload);
+    return { ...status, partial: partial && { part: partial.partOf, size: partial.body.size } };
   }
 
   /** Releases an upload's share of the quota and of its caller's limit. An unknown upload is not an error. */
@@ -167,6 +226,14 @@ export class Files {
       return atOneShard(router, () => shard, op, context, input, REPEATABLE);
     });
   }
+}
+
+function checkFragment({ part, offset, partSize }: Fragment, size: number): void {
+  if (part >= PARTS_MAX) throw fileTooLarge();
+  if (offset + size > partSize)
+    throw new InputError("bad-part", `${size} bytes at offset ${offset} don't fit into a part of ${partSize} bytes`);
+  if (size < Math.min(FRAGMENT_BYTES_MIN, partSize - offset))
+    throw new InputError("bad-part", `each fragment of a part but the last has at least ${FRAGMENT_BYTES_MIN} bytes`);
 }
 
 /** The chunker lets other requests run between slices. */

@@ -8,6 +8,8 @@ import { type Body, bodySchema, FILE_TYPE, jsonIn } from "../../storage/blobs/ma
 
 /** Each part of an upload but the last has this size. */
 export const PART_BYTES: number = 4 * 2 ** 20;
+/** Each fragment of a part but the last has at least this size, so that the list of their chunks fits into a record. */
+export const FRAGMENT_BYTES_MIN: number = 16 * 2 ** 10;
 /** A higher limit would allow larger files, but each part rewrites the record that stages all parts. */
 export const PARTS_MAX = 1_280;
 export const FILE_BYTES_MAX: number = PARTS_MAX * PART_BYTES;

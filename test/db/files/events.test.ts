@@ -112,22 +112,33 @@ it("the chunks of a dropped bucket's files and uploads go, with and without a ho
     expect(await us.has("other/k", "a", BYTES)).toBe(true);
   }, IN_A_HOME));
 
-/** For the rest of this test, nodes see their cluster as it is until an upgrade to feature level 4 is finalized. */
-function stayAtLevelThree(): void {
+/** For the rest of this test, nodes see their cluster as it is until an upgrade from this level is finalized. */
+function stayAtLevel(featureLevel: number): void {
   const agreed = Object.getOwnPropertyDescriptor(ControlPlane.prototype, "state")?.get;
   // Readers of the state compare it by identity.
   const seen = new WeakMap<ControlState, ControlState>();
   const spy = vi.spyOn(ControlPlane.prototype, "state", "get").mockImplementation(function (this: ControlPlane) {
     const state: ControlState | null = agreed?.call(this);
-    if (state && !seen.has(state)) seen.set(state, { ...state, featureLevel: 3 });
+    if (state && !seen.has(state)) seen.set(state, { ...state, featureLevel });
     return (state && seen.get(state)) ?? null;
   });
   onTestFinished(() => spy.mockRestore());
-  replicateAtLevelThree();
 }
 
+it("below feature level 6, the list of parts offers no fragments, and they are refused", () => {
+  stayAtLevel(5);
+  return withFiles(
+    async ([eu]) => {
+      expect(await eu.fragment("b/k", "a", 0, BYTES, 0)).toBe("400 level-not-final");
+      expect(await eu.status("b/k", "a")).toStrictEqual({ parts: [], details: [] });
+    },
+    { nodes: nodesIn({ eu: 1 }) },
+  );
+});
+
 it("below feature level 4, uploads and attach are refused by name, and change nothing", () => {
-  stayAtLevelThree();
+  stayAtLevel(3);
+  replicateAtLevelThree();
   return withFiles(
     async ([eu], c) => {
       const versions = (): unknown =>

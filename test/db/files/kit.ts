@@ -67,9 +67,18 @@ export class FileClient {
     return this.tries(`PUT /v1/uploads/${record}?upload=${idOf(name)}&part=${part}`, bytes);
   }
 
+  /** Sends the bytes of a part from `from` up to `to`. */
+  fragment(record: string, name: string, part: number, bytes: Uint8Array, from: number, to?: number): Promise<string> {
+    const query = `upload=${idOf(name)}&part=${part}&offset=${from}&partSize=${bytes.length}`;
+    return this.tries(`PUT /v1/uploads/${record}?${query}`, bytes.subarray(from, to));
+  }
+
+  async status(record: string, name: string): Promise<ReturnType<typeof partsSchema.parse>> {
+    return partsSchema.strict().parse((await this.ask(`GET /v1/uploads/${record}?upload=${idOf(name)}`)).json);
+  }
+
   async parts(record: string, name: string): Promise<number[]> {
-    const { json } = await this.ask(`GET /v1/uploads/${record}?upload=${idOf(name)}`);
-    return partsSchema.strict().parse(json).parts;
+    return (await this.status(record, name)).parts;
   }
 
   ops(record: string, ...ops: object[]): Promise<string> {

@@ -3,11 +3,11 @@ import { appendFileSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { afterEach, expect, test } from "vitest";
-import { PART_BYTES } from "../../../src/client/files.ts";
+import { FRAGMENT_BYTES_MIN, PART_BYTES } from "../../../src/client/files.ts";
 import { type AttachedFile, type Attachment, connect, type MapOf, type Register } from "../../../src/client/index.ts";
 import { openOn } from "../../../src/client/offline/offline.ts";
 import type { Offline } from "../../../src/client/offline/types.ts";
-import { PART_BYTES as PART_BYTES_OF_NODES } from "../../../src/db/values/file-values.ts";
+import * as nodeLimits from "../../../src/db/values/file-values.ts";
 import { MemoryDevice } from "../../client/offline/memory-device.ts";
 import { rngFor } from "../../seed.ts";
 import { CHROMIUM, openProfile } from "../browser.ts";
@@ -28,7 +28,7 @@ interface Reports {
 }
 
 /** Answers a request in place of its node, or returns undefined. @param asked such as `PUT uploads 0` */
-type Fate = (asked: string, send: () => Promise<Response>) => Promise<Response> | Response | undefined;
+type Fate = (asked: string, send: () => Promise<Response>, bytes: number) => Promise<Response> | Response | undefined;
 
 const copies: Offline<Reports>[] = [];
 
@@ -45,7 +45,10 @@ function clientOf(bucket: string, region = "eu") {
     const { pathname, searchParams } = new URL(String(url));
     const asked = `${init?.method ?? "GET"} ${pathname.split("/")[2]} ${searchParams.get("part") ?? ""}`.trim();
     if (!/changes|map/.test(asked)) client.asked.push(asked);
-    return client.fate(asked, () => fetch(url, init)) ?? fetch(url, init);
+    return (
+      client.fate(asked, () => fetch(url, init), (init?.body as ArrayBuffer | undefined)?.byteLength ?? 0) ??
+      fetch(url, init)
+    );
   };
   const starling = connect({ nodes: [cluster.node(region).url], timeoutMs: 60_000, fetch: send });
   const client = {
@@ -69,7 +72,7 @@ const shows = (copy: Offline<Reports>, read: () => unknown) =>
 const settled = (copy: Offline<Reports>) => shows(copy, () => [copy.status, copy.unsent.length]).toEqual(["live", 0]);
 
 test("the online client sends a part again that broke off, attaches, and downloads a range", async () => {
-  expect(PART_BYTES).toBe(PART_BYTES_OF_NODES);
+  expect(nodeLimits).toMatchObject({ PART_BYTES, FRAGMENT_BYTES_MIN });
   const client = clientOf("online");
   const bytes = randomBytes(PART_BYTES + 3);
   const [tail, report] = [bytes.subarray(PART_BYTES - 1).toString("hex"), client.bucket.at("report/../a")];
@@ -78,7 +81,14 @@ test("the online client sends a part again that broke off, attaches, and downloa
   bytes.fill(0);
   const photo = (await editing)?.photo as AttachedFile;
   expect(photo).toEqual({ $file: expect.any(String), size: PART_BYTES + 3, type: "image/png", name: "é.png" });
-  expect(client.asked).toEqual(["GET uploads", "PUT uploads 0", "PUT uploads 1", "PUT uploads 1", "POST ops"]);
+  expect(client.asked).toEqual([
+    "GET uploads",
+    "PUT uploads 0",
+    "PUT uploads 1",
+    "GET uploads",
+    "PUT uploads 1",
+    "POST ops",
+  ]);
   const range = await report.download(photo, { from: PART_BYTES - 1, to: Infinity });
   expect([range.status, Buffer.from(await range.arrayBuffer()).toString("hex")]).toEqual([206, tail]);
   await expect(report.download(photo, { from: photo.size })).rejects.toMatchObject({ slug: "bad-range" });
@@ -104,6 +114,55 @@ test("the online client sends a part again that broke off, attaches, and downloa
   }
   expect(client.asked.filter((one) => one === "POST batch")).toHaveLength(2);
   await expect(report.download(photo)).rejects.toMatchObject({ status: 404 });
+});
+
+test.each([
+  { way: "online", fileBytes: PART_BYTES + 500_000, linkBytes: 1_000_000, breaksMax: 8 },
+  { way: "offline", fileBytes: 3_000_000, linkBytes: 1_000_000, breaksMax: 5 },
+  { way: "offline", fileBytes: 100_000, linkBytes: 20_000, breaksMax: 8 },
+  { way: "reloaded after each break", fileBytes: 500_000, linkBytes: 150_000, breaksMax: 5 },
+])("on a link that breaks after each $linkBytes bytes, a file arrives: $way", async (trial) => {
+  const client = clientOf(`weak-${trial.fileBytes}`);
+  const [key, bytes] = ["file/photo", randomBytes(trial.fileBytes)] as const;
+  let [sinceBreak, breaks, isBroken] = [0, 0, false];
+  client.fate = (_, __, size) => {
+    if (isBroken) return down();
+    sinceBreak += size;
+    if (sinceBreak <= trial.linkBytes) return undefined;
+    [sinceBreak, isBroken] = [0, trial.way.startsWith("reloaded")];
+    breaks++;
+    return down();
+  };
+  const record = client.bucket.at(key);
+  if (trial.way === "online") await record.edit((it) => it.attach(bytes));
+  else {
+    let copy = await client.open();
+    await copy.at(key).edit((it) => it.attach(bytes));
+    const hasEnded = async (): Promise<boolean> => {
+      if (isBroken) {
+        copy.close();
+        isBroken = false;
+        copy = await client.open();
+      }
+      copy.retry();
+      return copy.unsent.length === 0 || breaks > trial.breaksMax;
+    };
+    await expect.poll(hasEnded, { ...SLOW, interval: 20 }).toBe(true);
+  }
+  expect(breaks).toBeLessThanOrEqual(trial.breaksMax);
+  const stored = await record.download((await record.get()) as AttachedFile);
+  expect(bytes.equals(Buffer.from(await stored.arrayBuffer()))).toBe(true);
+});
+
+test("a fragment that arrives twice refuses no edit", async () => {
+  const client = clientOf("twice");
+  const bytes = randomBytes(4 * FRAGMENT_BYTES_MIN);
+  // After one break, each request is repeated, as by a proxy that has lost its response.
+  client.fate = (_, send, size) => (size === bytes.length ? down() : size > 0 ? send().then(send) : undefined);
+  const copy = await client.open();
+  await copy.at("file/offline").edit((it) => it.attach(bytes));
+  await settled(copy);
+  expect([copy.refused, await client.bucket.at("file/offline").get()]).toMatchObject([[], { size: bytes.length }]);
 });
 
 test("a file shows before it is sent, stands beside a concurrent one, and can be chosen without an upload", async () => {
@@ -216,7 +275,8 @@ test.skipIf(CHROMIUM === "")(
     page = await open();
     way.heal();
     await ask("[copy.status, copy.unsent.length, copy.refused]").toEqual(["live", 0, []]);
-    expect(sent).toEqual([...Array(parts).keys()].flatMap((part) => (stops.includes(part) ? [part, part] : part)));
+    // A part may go in several fragments, but the upload never returns to an earlier part.
+    expect(sent.filter((part, at) => part !== sent[at - 1])).toEqual([...Array(parts).keys()]);
     expect(await page.evaluate(firstBytes)).toBe(first);
 
     const far = clientOf("videos", "us").bucket.at("report/1");

@@ -83,8 +83,8 @@ function uploadRoutes(api: Api): Route[] {
       body: { "*/*": bytes, "application/octet-stream": bytes },
       isBodyOptional: true,
       answers: {
-        204: "the part is on a holder's disk",
-        409: "`too-many-uploads`",
+        204: "the part or its fragment is on a holder's disk",
+        409: "`too-many-uploads`, `wrong-offset`",
         413: "`body-too-large`, `file-too-large`",
         507: "`quota-exceeded`",
       },

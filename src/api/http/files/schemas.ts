@@ -11,4 +11,12 @@ export const parts = z.object({
       description:
         "The same parts, each with its size and the first 32 hexadecimal digits of its SHA-256. Absent below feature level 5.",
     }),
+  partial: z
+    .object({ part: z.int().min(0), size: z.int().min(1) })
+    .nullable()
+    .optional()
+    .openapi({
+      description:
+        "The part of which the node has only the first `size` bytes, or null. Absent below feature level 6, where nodes take no fragments.",
+    }),
 });

@@ -11,7 +11,7 @@ import { fileTargetOf, UPLOADS } from "./target.ts";
 // The handlers that upload a record's file, either in one request or in parts.
 
 export const UPLOAD_PARAMETERS: readonly string[] = ["key64", "upload"];
-export const PART_PARAMETERS: readonly string[] = [...UPLOAD_PARAMETERS, "part"];
+export const PART_PARAMETERS: readonly string[] = [...UPLOAD_PARAMETERS, "part", "offset", "partSize"];
 export const PUT_PARAMETERS: readonly string[] = [...VALUE_PARAMETERS, "field", "name"];
 
 const PART_LIMIT = { bytes: PART_BYTES, slug: "body-too-large", setting: "one part of an upload" } as const;
@@ -27,7 +27,15 @@ export async function putPart(api: Api, call: HttpRequest): Promise<Response> {
   const { upload, query } = uploadOf(api, call, PART_PARAMETERS);
   if (!query.has("part")) throw new InputError("bad-parameter", "name the part: ?part=0 is the first");
   const part = integerOf(query, "part", { min: 0, max: Number.MAX_SAFE_INTEGER, otherwise: 0 });
-  await api.db.files.putPart(contextOf(call), upload, part, await readBody(call, PART_LIMIT));
+  if (query.has("offset") !== query.has("partSize"))
+    throw new InputError("bad-parameter", "a fragment of a part needs both offset and partSize");
+  const partSize = integerOf(query, "partSize", { min: 1, max: PART_BYTES, otherwise: PART_BYTES });
+  const offset = integerOf(query, "offset", { min: 0, max: partSize - 1, otherwise: 0 });
+  const [context, bytes] = [contextOf(call), await readBody(call, PART_LIMIT)];
+  // The last fragment brings the earlier ones into memory.
+  if (offset + bytes.length === partSize) call.budget?.charge(offset);
+  if (query.has("offset")) await api.db.files.putFragment(context, upload, { part, offset, partSize }, bytes);
+  else await api.db.files.putPart(context, upload, part, bytes);
   return new Response(null, { status: 204, headers: baseHeaders(api, call) });
 }
 

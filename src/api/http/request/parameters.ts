@@ -46,6 +46,11 @@ export const QUERY: Readonly<Record<string, z.ZodType>> = {
     .string()
     .openapi({ description: "The `type` of the reference, if a record has one file several times." }),
   part: z.int().min(0).openapi({ description: "The number of the part, from 0." }),
+  offset: z
+    .int()
+    .min(0)
+    .openapi({ description: "The body is a fragment that begins at this byte of the part. Needs feature level 6." }),
+  partSize: z.int().min(1).openapi({ description: "With `offset`: the size of the whole part, at most 4 MiB." }),
   upload: z
     .string()
     .openapi({ description: "A name that you choose for the upload: 16 to 64 letters, digits and `-`." }),
