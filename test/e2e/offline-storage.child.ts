@@ -8,6 +8,7 @@ import { checkStorage } from "../../src/client/offline/test-kit/index.ts";
 const away = connect({ nodes: ["http://eu"], fetch: () => Promise.reject(new TypeError("fetch failed")) });
 
 Object.assign(globalThis, {
+  NAME: JSON.stringify(["starling", "", "ada", "notes", ""]),
   browserStorage,
   checkStorage,
   removeCopies,

@@ -295,12 +295,13 @@ describe.skipIf(CHROMIUM === "")("offline in a browser (skipped without chromium
     for (const name of ["Seed mix", "Nest box", "Field guide"]) await take(0, name);
     await note(0, "ring twice");
     await text("#status").toBe("Offline: 4 changes wait for a connection.");
-    // Once it has a number, an edit is on the disk; a read of the queue waits for that.
-    await page.evaluate(`indexedDB.databases().then((all) => new Promise((resolve) => {
+    // An edit shows before it is on the disk, and edits are written in order.
+    const queue = `indexedDB.databases().then((all) => new Promise((resolve) => {
       indexedDB.open(all.find(({ name }) => /"ada","shop"/.test(name)).name).onsuccess = ({ target }) => {
-        target.result.transaction("queue").objectStore("queue").count().onsuccess = resolve;
+        target.result.transaction("queue").objectStore("queue").getAll().onsuccess = (event) => resolve(event.target.result);
       };
-    })).then(() => {})`);
+    })).then(JSON.stringify)`;
+    await expect.poll(() => page.evaluate(queue), SLOW).toContain("ring twice");
 
     await browser.close();
     browser = await openProfile(join(cluster.dir, "profile"));

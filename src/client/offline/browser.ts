@@ -1,10 +1,11 @@
 // The device of a browser: IndexedDB, a Web Lock and a BroadcastChannel, all under the name of the local store.
 
 import { refused } from "../json.ts";
-import type { Device, Edit, News, Stored } from "./device.ts";
+import { BrowserFiles } from "./browser-files.ts";
+import type { Change, Device, Edit, News, Stored } from "./device.ts";
+import { commit, Database, resultOf, TABLES } from "./indexed-db.ts";
 import type { OfflineStorage } from "./storage/types.ts";
 
-const TABLES = ["copy", "queue"];
 const NO_BROWSER = "a copy needs a storage, or a browser with https or localhost";
 
 /** The default storage of local stores. */
@@ -18,54 +19,33 @@ export const browserStorage: OfflineStorage = {
 
 export async function openBrowser(name: string): Promise<Device> {
   if (!globalThis.navigator?.locks || !globalThis.indexedDB) throw refused(NO_BROWSER);
-  const opening = indexedDB.open(name, 1);
-  // A later version must never delete `queue`.
-  opening.onupgradeneeded = () => {
-    opening.result.createObjectStore("copy", { autoIncrement: true });
-    opening.result.createObjectStore("queue", { keyPath: "n", autoIncrement: true });
-  };
-  const database = await resultOf(opening);
+  const database = await Database.open(name);
+  const files = new BrowserFiles(database);
   const channel = new BroadcastChannel(name);
   const end = new AbortController();
   const removal = `removal of ${name}`;
-  let isRemoved = false;
-  const all = <T>(from: IDBTransaction, table: string, range?: IDBKeyRange): Promise<T[]> =>
-    resultOf(from.objectStore(table).getAll(range));
   // When disk space runs short, a browser deletes the data of sites that haven't requested this. Some browsers prompt the user.
   navigator.storage.persist().catch(() => {});
   return {
-    read() {
-      const reading = database.transaction(TABLES);
-      return Promise.all([all<Stored>(reading, "copy"), all<Edit>(reading, "queue")]);
+    async read() {
+      const [stored, edits] = await database.run((connection) => {
+        const reading = connection.transaction(TABLES);
+        return Promise.all([allIn<Stored>(reading, "copy"), allIn<Edit>(reading, "queue")]);
+      });
+      return [stored, edits.map(files.opened)];
     },
-    queued: async (after) => all(database.transaction("queue"), "queue", IDBKeyRange.lowerBound(after, true)),
+    queued: async (after) => (await database.run((connection) => queueAfter(connection, after))).map(files.opened),
     async write(changes, ifQueued) {
-      const key = await new Promise((resolve, reject) => {
-        // By default, the last seconds of writes may be lost when the battery dies.
-        const writing = database.transaction(TABLES, "readwrite", { durability: "strict" });
-        if (ifQueued)
-          writing.objectStore("queue").count(ifQueued).onsuccess = ({ target }) =>
-            (target as IDBRequest).result || writing.abort();
-        const [first] = changes.map(([table, key, value]) => {
-          const store = writing.objectStore(table);
-          try {
-            return value
-              ? store.put(value, table === "copy" ? key : undefined)
-              : key
-                ? store.delete(key)
-                : store.clear();
-          } catch (error) {
-            // Otherwise the changes before this one would be committed.
-            writing.abort();
-            throw error;
-          }
-        });
-        writing.oncomplete = () => resolve(first?.result);
-        writing.onabort = () => (writing.error ? reject(writing.error) : resolve(null));
+      const key = await database.run(async (connection, isRetry) => {
+        // A transaction may have been committed although its connection broke. Only a new edit must not be written twice.
+        const added = addedBy(changes);
+        const earlier = isRetry && added && (await queueAfter(connection, 0)).find(({ name }) => name === added.name);
+        if (earlier) return earlier.n;
+        // Without a new edit, the first attempt may itself have deleted the edit that the write needs.
+        return commit(connection, await files.storable(connection, changes), isRetry && !added ? undefined : ifQueued);
       });
       // Another tab may have checked the queue just before this write, and be about to delete it.
-      if (await navigator.locks.request(removal, { mode: "shared" }, () => isRemoved))
-        throw new Error("the copy is removed");
+      await navigator.locks.request(removal, { mode: "shared" }, () => database.mustExist());
       return key;
     },
     remove: (check) =>
@@ -76,14 +56,10 @@ export async function openBrowser(name: string): Promise<Device> {
       database.close();
     },
     lock: (lead) => void navigator.locks.request(name, lead),
-    tell: (news) => channel.postMessage(news),
+    tell: (news) => channel.postMessage(withEdits(news, files.cloneable)),
     listen(onNews) {
-      channel.onmessage = ({ data }) => onNews(data as News);
-      // An open tab would block the removal of the database, and any upgrade of its version.
-      database.onversionchange = database.onclose = (event: Partial<IDBVersionChangeEvent>) => {
-        isRemoved = !event.newVersion;
-        onNews({ isClosed: true });
-      };
+      channel.onmessage = ({ data }) => onNews(withEdits(data as News, files.opened));
+      database.onEnd = (why) => onNews({ isClosed: true, why });
       for (const event of ["online", "offline", "visibilitychange"]) {
         const news = { wake: event.endsWith("line") ? "anew" : "now" } as const;
         const wake = (): void => {
@@ -104,9 +80,20 @@ export async function openBrowser(name: string): Promise<Device> {
   };
 }
 
-function resultOf<T>(request: IDBRequest<T>): Promise<T> {
-  return new Promise((resolve, reject) => {
-    request.onsuccess = () => resolve(request.result);
-    request.onerror = () => reject(request.error);
-  });
+function allIn<T>(transaction: IDBTransaction, table: string, range?: IDBKeyRange): Promise<T[]> {
+  return resultOf(transaction.objectStore(table).getAll(range));
+}
+
+function queueAfter(connection: IDBDatabase, n: number): Promise<Edit[]> {
+  return allIn(connection.transaction("queue"), "queue", IDBKeyRange.lowerBound(n, true));
+}
+
+/** The edit that these changes add to the queue. It is always the first change, because its number is their result. */
+function addedBy([first]: readonly Change[]): Omit<Edit, "n"> | undefined {
+  return first?.[0] === "queue" && first[1] === undefined ? first[2] : undefined;
+}
+
+function withEdits(news: News, convert: (edit: Edit) => Edit): News {
+  const { edits, gone } = news;
+  return { ...news, ...(edits && { edits: edits.map(convert) }), ...(gone && { gone: gone.map(convert) }) };
 }

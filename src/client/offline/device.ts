@@ -9,6 +9,9 @@ import type { LegacyEdit, LegacySaw, LegacySending } from "./legacy/types.ts";
 
 export type { FileBytes, Path };
 
+/** The `why` of a local store after `remove()` or a sign-out. */
+export const REMOVED = "this copy was removed from the device";
+
 /** The surroundings of one tab. All tabs of a local store share one disk, one lock and one channel. */
 export interface Device {
   /** Returns all values of both tables as of one moment, each in the order of its keys. */
@@ -270,4 +273,6 @@ export interface News {
   /** The leading tab should try at once, and report the state of its connection. With `anew`, its connection is probably dead. */
   readonly wake?: "now" | "anew";
   readonly isClosed?: boolean;
+  /** Why the local store is closed. Absent if this tab has called `close()`. */
+  readonly why?: string;
 }

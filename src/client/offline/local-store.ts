@@ -145,7 +145,9 @@ export class LocalStore {
     if (!this.#takeAtEnd(news)) {
       this.#note(news);
       if (news.isClosed) {
-        this.link = ["closed"];
+        // A closed store shows no edits, which must not look as if they had all arrived.
+        const edits = this.unsent.length + this.refused.length;
+        this.link = ["closed", news.why && edits > 0 ? `${news.why} (unsent or refused edits: ${edits})` : news.why];
         this.#forget();
         this.#edits.clear();
       }

@@ -12,7 +12,7 @@ import { applied, checkSizes } from "./apply.ts";
 import { joined } from "./batch.ts";
 import { checkKey, checkParts } from "./checks.ts";
 import { Link } from "./connection.ts";
-import type { Device, Edit, News, Part, Refusal, Status } from "./device.ts";
+import { type Device, type Edit, type News, type Part, REMOVED, type Refusal, type Status } from "./device.ts";
 import { download } from "./download.ts";
 import { Leader } from "./leader.ts";
 import { LocalStore } from "./local-store.ts";
@@ -44,7 +44,7 @@ export async function openOn<S>(device: Device, bucket: NamedBucket<S>, options:
     if (news.place && news.place.serial !== store.place.serial + 1) await store.load();
     else store.take(news);
   };
-  const close = (): void => store.take({ isClosed: true });
+  const close = (error: unknown): void => store.take({ isClosed: true, why: `this copy can't be read: ${error}` });
   store.listeners.add(({ isClosed }) => isClosed && device.close());
   device.listen((news) => {
     turn = turn.then(() => onNews(news)).catch(close);
@@ -155,7 +155,7 @@ class OpenStore {
       set: (value: unknown, options?: OfflineEditOptions) => edit((it) => it.set(value), options),
       delete: (options?: OfflineEditOptions) => edit((it) => it.delete(), options),
       download: async (file: AttachedFile, options: DownloadOptions = {}) => {
-        if (store.isClosed) throw closed();
+        if (store.isClosed) throw closed(store);
         return download(store, this.#newLink(), key, file, options);
       },
     };
@@ -240,7 +240,7 @@ class OpenStore {
         if (refusal) {
           this.#rejected = store.refused;
           reject(new StarlingError(refusal.slug, refusal.detail, 0));
-        } else if (store.isClosed) reject(closed());
+        } else if (store.isClosed) reject(closed(store));
         // Only a node can tell a local store whether a restore has lost its work.
         else if (store.link[2] && store.sentTo > 0) return;
         else if (mustReconnect && store.link[0] === "live" && (store.place.serial === serial || !store.place.token))
@@ -271,19 +271,19 @@ class OpenStore {
 
   async remove({ evenIfUnsent = false } = {}): Promise<void> {
     const store = this.#store;
-    if (store.isClosed) throw closed();
+    if (store.isClosed) throw closed(store);
     await store.device.remove(async () => {
       await store.readQueue(store.sending.answered);
       if (evenIfUnsent !== true && store.unsent.length + store.refused.length > 0)
         throw new StarlingError("unsent", "this copy has unsent or refused edits", 0);
-      this.close();
+      store.take({ isClosed: true, why: REMOVED });
     });
   }
 
   /** @param old a refused edit, which leaves the queue in the same step */
   async #write(given: readonly Part[], files: Files = {}, old?: Edit): Promise<void> {
     const store = this.#store;
-    if (store.isClosed) throw closed();
+    if (store.isClosed) throw closed(store);
     this.#reported = this.#rejected;
     const after = new Map<string, Typed | undefined>();
     checkParts(given, store.options.prefix);
@@ -311,7 +311,7 @@ class OpenStore {
       ...(old && parts.length > 0 ? sightAgain(store, old) : sightOf(store, parts)),
     };
     await store.change(parts.length > 0 ? [edit] : [], old).catch((error: unknown) => {
-      throw store.isClosed ? closed() : error;
+      throw store.isClosed ? closed(store) : error;
     });
   }
 }
@@ -327,6 +327,6 @@ function checkNoOptions(options: object): void {
 }
 
 /** Edits that wait stay on the disk, and some may have been sent. */
-function closed(): StarlingError {
-  return new StarlingError("closed", "this copy is closed", 0);
+function closed({ link }: LocalStore): StarlingError {
+  return new StarlingError("closed", link[1] ?? "this copy is closed", 0);
 }

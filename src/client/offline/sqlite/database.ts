@@ -1,7 +1,7 @@
 // The file: its tables, its lock and its transactions.
 
 import { StarlingError } from "../../errors.ts";
-import { makeTurns } from "../storage/turns.ts";
+import { makeTurns } from "../turns.ts";
 import type { SqliteDriver, SqlValue } from "./drivers.ts";
 
 // "Star" in ASCII.

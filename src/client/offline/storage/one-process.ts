@@ -2,9 +2,9 @@
 
 import { StarlingError } from "../../errors.ts";
 import { fileOf, responseOf } from "../../portable-files.ts";
-import type { Device, News } from "../device.ts";
+import { type Device, type News, REMOVED } from "../device.ts";
+import { type InTurn, makeTurns } from "../turns.ts";
 import { checkRuntime } from "./runtime.ts";
-import { type InTurn, makeTurns } from "./turns.ts";
 import type { Disk, Disks, OfflineStorage } from "./types.ts";
 
 /** One open instance of a local store. */
@@ -36,7 +36,7 @@ export function storageOn(disks: Disks): Required<OfflineStorage> {
     if (closing) throw new StarlingError("closed", "this storage is closed", 0);
   };
   const close = async (): Promise<void> => {
-    for (const shared of stores.values()) endAll(shared);
+    for (const shared of stores.values()) endAll(shared, "the storage of this copy was closed");
     for (const { inTurn } of stores.values()) await inTurn(() => {});
     await disks.close?.();
   };
@@ -90,7 +90,7 @@ function deviceOf(shared: Shared, disk: Disk): Device {
           }
           await ifThere(() => disk.remove());
           shared.disk = undefined;
-          endAll(shared);
+          endAll(shared, REMOVED);
         }),
       ),
     close: () => end(shared, tab),
@@ -133,10 +133,10 @@ function end({ tabs }: Shared, tab: Tab): void {
   tab.unlock?.();
 }
 
-function endAll(shared: Shared): void {
+function endAll(shared: Shared, why: string): void {
   for (const tab of [...shared.tabs]) {
     end(shared, tab);
-    tab.hear?.({ isClosed: true });
+    tab.hear?.({ isClosed: true, why });
   }
 }
 
