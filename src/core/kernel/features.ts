@@ -178,6 +178,9 @@ export const FEATURES = {
   compactNames: 6,
   /** A `default` for a column of an [SQL table](docs/build/queries.md#declare-a-table). */
   columnDefaults: 6,
+  /** A part of an upload can be [sent in fragments](docs/build/files.md#send-a-part-in-fragments). Below this level, a
+   *  client repeats an interrupted part of 4 MiB from its start. */
+  partFragments: 6,
 } as const;
 
 export type Feature = keyof typeof FEATURES;
