@@ -1,14 +1,15 @@
 import type { ResponseAt } from "../../api/http/response-types.ts";
+import type { WrittenGrant } from "../../security/auth/grant-text.ts";
 import type { Problem } from "../framework/http-client.ts";
 import { DEV_HOST, type DevPlan } from "./dev-plan.ts";
 import { type ServedIssuer, serveTrialIssuer, TRIAL_AUDIENCE } from "./trial-issuer.ts";
 
 /** The issuer's port comes after those of the first region: 7010 by default. */
 const PORT_AFTER_BASE = 9;
-const ISSUER = "trial";
-const ROLE = "customer";
+export const TRIAL_ISSUER = "trial";
+export const TRIAL_ROLE = "customer";
 /** The rules of the example shop. */
-const GRANTS = [
+export const TRIAL_GRANTS: readonly WrittenGrant[] = [
   { verb: "read", bucketPrefix: "shop", keyPattern: "product/" },
   { verb: "write", bucketPrefix: "shop", keyPattern: "stock/" },
   { verb: "write", bucketPrefix: "shop", keyPattern: "cart/{sub}/" },
@@ -18,6 +19,10 @@ const TIMEOUT_MS = 15_000;
 /** Runs the dev cluster's trial issuer. Its keys come from the cluster's salt, so tokens survive restarts. Rejects if its port is taken. */
 export function startDevIssuer({ basePort, salt }: DevPlan): Promise<ServedIssuer> {
   return serveTrialIssuer(basePort + PORT_AFTER_BASE, salt);
+}
+
+export function devIssuerUrl({ basePort }: DevPlan): string {
+  return `http://${DEV_HOST}:${basePort + PORT_AFTER_BASE}`;
 }
 
 /** Configures the dev cluster to accept the issuer's tokens, and keeps the user's changes to the issuer or the role. Rejects with an Error
@@ -40,7 +45,12 @@ export async function nameDevIssuer({ basePort }: DevPlan, url: string): Promise
   const { issuers } = await request("GET", "issuers");
   if (issuers.some((issuer) => issuer.url === url)) return;
   const { roles } = await request("GET", "roles");
-  if (!roles.some(({ role }) => role === ROLE)) await request("PUT", `roles/${ROLE}`, { grants: GRANTS });
-  const existing = issuers.find(({ issuer }) => issuer === ISSUER);
-  await request("PUT", `issuers/${ISSUER}`, { url, audiences: [TRIAL_AUDIENCE], roles: existing?.roles ?? [ROLE] });
+  if (!roles.some(({ role }) => role === TRIAL_ROLE))
+    await request("PUT", `roles/${TRIAL_ROLE}`, { grants: TRIAL_GRANTS });
+  const existing = issuers.find(({ issuer }) => issuer === TRIAL_ISSUER);
+  await request("PUT", `issuers/${TRIAL_ISSUER}`, {
+    url,
+    audiences: [TRIAL_AUDIENCE],
+    roles: existing?.roles ?? [TRIAL_ROLE],
+  });
 }

@@ -137,9 +137,8 @@ async function noteUnknown(command: Command): Promise<void> {
   else if (list && lineOf(command) === "schema set") await noteUnusedPrefix(command);
   if (lineOf(command) === "limits set") await noteUnknownClient(command);
   const view = regions.length > 0 ? await tryGet(client, "/cluster/nodes") : null;
-  const known = [...new Set(view?.nodes?.flatMap(({ region }) => region ?? []))].sort();
-  for (const region of known.length > 0 ? regions : [])
-    if (!known.includes(region)) out.note(`no node is in region ${region}; the regions are ${known.join(", ")}`);
+  for (const warning of regionWarnings(regions, view?.nodes?.flatMap(({ region }) => region ?? []) ?? []))
+    out.note(warning);
 }
 
 /** With a mistyped prefix, the schema would not validate the intended records. */
@@ -159,15 +158,39 @@ async function noteUnusedPrefix(command: Command): Promise<void> {
 async function noteUnknownClient(command: Command): Promise<void> {
   const { out, client } = contextOf(command);
   const who: string = command.processedArgs[0];
-  if (who === "anonymous") return;
-  const [roles, tokens] = await Promise.all([tryGet(client, "/v1/roles"), tryGet(client, "/v1/tokens")]);
+  const [roles, tokens, issuers] = await Promise.all([
+    tryGet(client, "/v1/roles"),
+    tryGet(client, "/v1/tokens"),
+    tryGet(client, "/v1/issuers"),
+  ]);
   if (!roles || !tokens) return;
-  if (roles.roles.some(({ role }) => role === who) || tokens.tokens.some(({ label }) => label === who)) return;
+  const names = [...roles.roles.map(({ role }) => role), ...tokens.tokens.map(({ label }) => label)];
+  for (const warning of clientWarnings(
+    who,
+    names,
+    issuers?.issuers.map(({ issuer }) => issuer),
+  ))
+    out.note(warning);
+}
+
+/** @param names the roles, and the labels of tokens
+ *  @param issuers undefined if they are unknown */
+export function clientWarnings(
+  who: string,
+  names: readonly string[],
+  issuers: readonly string[] | undefined,
+): string[] {
+  if (who === "anonymous" || names.includes(who)) return [];
   const issuer = /^[^:#]*(?=[:#])/.exec(who)?.[0];
-  const known = issuer === undefined ? null : await tryGet(client, "/v1/issuers");
   if (issuer === undefined)
-    out.note(`there is no role and no token ${who} so far. For a signed-in user, write ISSUER:${who}`);
-  else if (known?.issuers.every((entry) => entry.issuer !== issuer)) out.note(`there is no issuer ${issuer} so far`);
+    return [`there is no role and no token ${who} so far. For a signed-in user, write ISSUER:${who}`];
+  return issuers && !issuers.includes(issuer) ? [`there is no issuer ${issuer} so far`] : [];
+}
+
+export function regionWarnings(regions: readonly string[], ofNodes: readonly string[]): string[] {
+  const known = [...new Set(ofNodes)].sort();
+  const unknown = known.length > 0 ? regions.filter((region) => !known.includes(region)) : [];
+  return unknown.map((region) => `no node is in region ${region}; the regions are ${known.join(", ")}`);
 }
 
 function bucketOf(command: Command): string | undefined {

@@ -6,17 +6,17 @@ import { grantText, type WrittenGrant } from "../../security/auth/grant-text.ts"
 
 const NO_WILDCARD = "* is not a wildcard, and matches only a * in a key";
 
-/** Returns a warning if the value of `--prefix` has a star, or a claim as in a rule. */
-export function prefixWarnings(prefix = ""): string[] {
+/** Returns a warning if a prefix has a star, or a claim as in a rule. @param option what the user calls the prefix */
+export function prefixWarnings(prefix = "", option = "--prefix"): string[] {
   const match = /\*|\{.*?\}/.exec(prefix);
   if (!match) return [];
   const what = match[0] === "*" ? NO_WILDCARD : `${match[0]} is plain text, and matches only itself`;
   const start = prefix.slice(0, match.index);
   const advice =
     start === ""
-      ? "For all keys, leave out --prefix"
-      : `For all keys that begin with ${start}, write --prefix '${start}'`;
-  return [`in --prefix '${prefix}', ${what}. ${advice}`];
+      ? `For all keys, leave out ${option}`
+      : `For all keys that begin with ${start}, write ${option} '${start}'`;
+  return [`in ${option} '${prefix}', ${what}. ${advice}`];
 }
 
 /** Returns warnings for a right whose pattern probably doesn't match the intended keys. */

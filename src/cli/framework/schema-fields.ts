@@ -32,15 +32,44 @@ export function schemaOfKeys(client: NodeClient, bucket: string, start: string):
 async function fetchSchema(client: NodeClient, name: string, start: string): Promise<KeysSchema> {
   const { schemas } = await client.get("/v1/schemas");
   const prefixes = schemas.flatMap(({ bucket, prefix = "" }) => (bucket === name ? [prefix] : []));
-  const [prefix] = prefixes.filter((candidate) => start.startsWith(candidate)).sort((a, b) => b.length - a.length);
+  const { prefix, hasExceptions } = prefixOfKeys(prefixes, start);
   if (prefix === undefined) return {};
   const query = prefix === "" ? "" : `prefix=${encodeURIComponent(prefix)}`;
   const { schema } = await client.get(`/v1/schemas/${encodeURIComponent(name)}?${query}`);
-  return { schema, hasExceptions: prefixes.some((candidate) => candidate !== start && candidate.startsWith(start)) };
+  return { schema, hasExceptions };
+}
+
+/** Chooses, among the prefixes of a bucket's schemas, the one that applies to the keys that begin with `start`. */
+export function prefixOfKeys(
+  prefixes: readonly string[],
+  start: string,
+): { prefix: string | undefined; hasExceptions: boolean } {
+  const [prefix] = prefixes.filter((candidate) => start.startsWith(candidate)).sort((a, b) => b.length - a.length);
+  return { prefix, hasExceptions: prefixes.some((candidate) => candidate !== start && candidate.startsWith(start)) };
+}
+
+/** Returns a warning for each column of a table that can have no value under the schema of its keys. */
+export function nullColumns({ schema, hasExceptions }: KeysSchema, columns: readonly TypedColumn[]): string[] {
+  const where = hasExceptions ? ", except under longer prefixes with schemas of their own" : "";
+  return columns.flatMap((column) => {
+    const why = whyNull(schema, column);
+    return why ? [`column ${column.name} will be null${where}: ${why}`] : [];
+  });
+}
+
+export interface TypedColumn {
+  readonly name: string;
+  readonly type: string;
+  readonly path: readonly string[];
+}
+
+function whyNull(schema: unknown, { name, type, path }: TypedColumn): string | null {
+  if (path.length > 0 && rulesOut(schema, path)) return `the schema of these keys allows no field ${path.join(".")}`;
+  return type !== "json" && isComposite(schema, path) ? `an array or an object needs the type ${name}:json` : null;
 }
 
 /** True if the schema directly declares this field as an array or an object, as sets, maps and files are. */
-export function isComposite(schema: unknown, [name, ...rest]: readonly string[]): boolean {
+function isComposite(schema: unknown, [name, ...rest]: readonly string[]): boolean {
   const { type, properties }: ObjectSchema = Object(schema);
   return name === undefined ? type === "array" || type === "object" : isComposite(properties?.[name], rest);
 }

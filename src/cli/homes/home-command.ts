@@ -26,7 +26,7 @@ interface SetOptions extends ConfirmOptions {
 const REASON = ["--reason <text>", "the reason for the change, which is stored with it"] as const;
 const DRY_RUN = ["--dry-run", "only check the change, and print which data would leave a region"] as const;
 /** Holders create a folder for each shard before the node responds. */
-const SET_MS = 20_000;
+export const SET_MS = 20_000;
 
 /** `starling home`: manages homes, which set the regions that store a bucket and the number of replicas. */
 export function homeCommand(): Command {
@@ -205,13 +205,14 @@ function requestOf({ regions, buckets, shards, outside, together }: SetOptions):
   };
 }
 
-function copiesOf(pairs: readonly string[]): Record<string, number | string> {
+/** Parses pairs such as `eu=3`. @param option what the user calls the list */
+export function copiesOf(pairs: readonly string[], option = "--regions"): Record<string, number | string> {
   const copies = new Map<string, number | string>();
   for (const pair of pairs) {
     const [, region, count] = /^([^=]+)=(\d{1,3}|all)$/.exec(pair) ?? [];
     if (region === undefined || count === undefined)
-      throw new CliError(EXIT.usage, `--regions takes a region with its copies, such as eu=3 or eu=all, not ${pair}`);
-    if (copies.has(region)) throw new CliError(EXIT.usage, `--regions names ${region} twice`);
+      throw new CliError(EXIT.usage, `${option} takes a region with its copies, such as eu=3 or eu=all, not ${pair}`);
+    if (copies.has(region)) throw new CliError(EXIT.usage, `${option} names ${region} twice`);
     copies.set(region, count === "all" ? count : Number(count));
   }
   return Object.fromEntries(copies);

@@ -1,6 +1,5 @@
 import { grantText, type WrittenGrant } from "../../security/auth/grant-text.ts";
-import type { NodeClient } from "../framework/http-client.ts";
-import { rulesOut, schemaOfKeys } from "../framework/schema-fields.ts";
+import { type KeysSchema, rulesOut } from "../framework/schema-fields.ts";
 
 // Warns about field conditions in a role's rights that have no effect. A condition on a misspelt field guards nothing, and since records
 // may have any field, only the form of the name or a schema can reveal the mistake. A condition also guards nothing if another right of
@@ -9,12 +8,15 @@ import { rulesOut, schemaOfKeys } from "../framework/schema-fields.ts";
 const WRITES: readonly string[] = ["create", "update", "delete"];
 
 /** Returns a warning for each condition whose field no record is likely to have, or that another of these rights overrides. */
-export async function idleConditions(client: NodeClient, grants: readonly WrittenGrant[]): Promise<string[]> {
+export async function idleConditions(
+  schemaOf: (bucket: string, start: string) => KeysSchema | Promise<KeysSchema>,
+  grants: readonly WrittenGrant[],
+): Promise<string[]> {
   const warnings: string[] = [];
   for (const grant of grants) {
     if (!grant.fields) continue;
     const [start = ""] = (grant.keyPattern ?? "").split("{");
-    const { schema, hasExceptions } = await schemaOfKeys(client, grant.bucketPrefix, start);
+    const { schema, hasExceptions } = await schemaOf(grant.bucketPrefix, start);
     for (const { field } of grant.fields) {
       const warning = `${grantText(grant)} may not guard what you mean`;
       const lifting = grants.find((other) => lifts(other, grant, field));

@@ -74,7 +74,7 @@ function setCommand(): Command {
   );
 }
 
-function rateOf(text: string, name: string): number {
+export function rateOf(text: string, name: string): number {
   return wholeNumber(text.replace(/\/s$/, ""), name, " a second, such as 100/s");
 }
 

@@ -5,6 +5,7 @@ import { type Context, contextOf, withExamples } from "../framework/context.ts";
 import { refuseTogether } from "../framework/exclusive-options.ts";
 import { CliError, EXIT } from "../framework/exit.ts";
 import { rightWarnings } from "../framework/pattern-warnings.ts";
+import { schemaOfKeys } from "../framework/schema-fields.ts";
 import { textIfThere } from "../framework/text-file.ts";
 import type { Output } from "../output/output.ts";
 import { writeHeaders } from "../records/write-options.ts";
@@ -103,8 +104,8 @@ async function setRole(
   };
   const path = `${pathOf(role)}${dryRun ? "?dryRun" : ""}` as const;
   const response = await client.json("PUT", path, { grants, cases }, { headers });
-  for (const warning of [...grants.flatMap(rightWarnings), ...(await idleConditions(client, grants))])
-    out.note(warning);
+  const idle = await idleConditions((bucket, start) => schemaOfKeys(client, bucket, start), grants);
+  for (const warning of [...grants.flatMap(rightWarnings), ...idle]) out.note(warning);
   if (!dryRun && response.removed?.length)
     out.note(`these rights replace the earlier ones, so ${role} has lost ${response.removed.join(", ")}`);
   out.result(response, () => {

@@ -2,16 +2,10 @@ import { Command } from "commander";
 import type { ResponseOf } from "../../api/http/response-types.ts";
 import { contextOf, withExamples } from "../framework/context.ts";
 import { CliError, EXIT } from "../framework/exit.ts";
-import { isComposite, rulesOut, schemaOfKeys } from "../framework/schema-fields.ts";
+import { nullColumns, schemaOfKeys, type TypedColumn } from "../framework/schema-fields.ts";
 import { formatCount } from "../output/format.ts";
 import type { Output } from "../output/output.ts";
 import { writeHeaders } from "../records/write-options.ts";
-
-interface Column {
-  readonly name: string;
-  readonly type: string;
-  readonly path: readonly string[];
-}
 
 type Table = ResponseOf<"GET /v1/tables/{id}">;
 
@@ -70,12 +64,8 @@ function setCommand(): Command {
         out.note(
           `columns without a type are text, in which 9 comes after 100: ${untyped.join(", ")}. For numbers and counters, write NAME:integer or NAME:real, and for flags NAME:boolean`,
         );
-      const { schema, hasExceptions } = await schemaOfKeys(client, bucket, prefix ?? "");
-      const where = hasExceptions ? ", except under longer prefixes with schemas of their own" : "";
-      for (const column of declaration.columns) {
-        const why = whyNull(schema, column);
-        if (why) out.note(`column ${column.name} will be null${where}: ${why}`);
-      }
+      const schema = await schemaOfKeys(client, bucket, prefix ?? "");
+      for (const warning of nullColumns(schema, declaration.columns)) out.note(warning);
       out.result(response, () =>
         out.line(`table ${table} shows the records of ${bucket} (version ${response.version}); it is being built now`),
       );
@@ -90,12 +80,7 @@ function setCommand(): Command {
   );
 }
 
-function whyNull(schema: unknown, { name, type, path }: Column): string | null {
-  if (path.length > 0 && rulesOut(schema, path)) return `the schema of these keys allows no field ${path.join(".")}`;
-  return type !== "json" && isComposite(schema, path) ? `an array or an object needs the type ${name}:json` : null;
-}
-
-function columnFrom(text: string): Column {
+function columnFrom(text: string): TypedColumn {
   const [, name = "", type = "text", path] = /^([^:=]+)(?::([^=]*))?(?:=(.*))?$/s.exec(text) ?? [];
   if (name === "")
     throw new CliError(

@@ -5,6 +5,7 @@ import { count, MAX, name, text } from "./schemas.ts";
 // Issuers: the OpenID Connect providers whose JWTs identify users (src/security/oidc). In the control plane from feature level 3 on.
 
 export const ISSUERS_MAX = 16;
+export const SKEW_MS_USUAL = 60_000;
 const SKEW_MS_MAX = 600_000;
 
 /** The parts of a URL from which a node may fetch keys. */

@@ -126,7 +126,7 @@ export function declarationOf(request: TableRequest): Declaration {
   return { ...request, columns };
 }
 
-function requestOf(declaration: Declaration): TableRequest {
+export function requestOf(declaration: Declaration): TableRequest {
   const columns = declaration.columns.map(({ defaultJson, ...column }) =>
     defaultJson === undefined ? column : { ...column, default: JSON.parse(defaultJson) },
   );

@@ -2,6 +2,7 @@ import { toBase64Url, utf8 } from "../../core/kernel/bytes.ts";
 import type { Sha256 } from "../../core/kernel/hashing.ts";
 import { claimOf, elementsOf } from "../../core/kernel/jwt-claims.ts";
 import type { Issuer } from "../../core/metadata/issuers.ts";
+import type { ControlState } from "../../core/metadata/state.ts";
 import type { JwtClaims } from "./jwt.ts";
 
 // Maps a verified JWT's claims to a principal: its name and its roles.
@@ -21,6 +22,17 @@ export function nameOf({ issuer }: Pick<Issuer, "issuer">, sub: string, sha256: 
   const begin = `${issuer}#${sub.replaceAll(/[^ -~]/g, "")}`;
   return `${begin.slice(0, NAME_CHARS_MAX - hash.length - 1)}#${hash}`;
 }
+
+/** The name under which the limits for `who` are stored. A user whose `sub` is long or not ASCII is metered under a hashed name, so
+ *  limits stored for `ISSUER:sub` would apply to nobody. */
+export function meteredName({ issuers, apiTokens }: Callers, who: string, sha256: Sha256): string {
+  const [, issuer, sub] = /^([^:#]+):(.+)$/s.exec(who) ?? [];
+  if (issuer === undefined || sub === undefined) return who;
+  const isLabel = [...apiTokens.values()].some(({ label }) => label === who);
+  return issuers.has(issuer) && !isLabel ? nameOf({ issuer }, sub, sha256) : who;
+}
+
+type Callers = Pick<ControlState, "apiTokens"> & { readonly issuers: { has(issuer: string): boolean } };
 
 type RoleSource = Pick<Issuer, "roles" | "rolesClaim">;
 

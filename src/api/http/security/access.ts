@@ -5,6 +5,7 @@ import { type ApiToken, tokenId } from "../../../core/metadata/schemas.ts";
 import { sorted } from "../../../core/metadata/state.ts";
 import { check, type View } from "../../../db/api.ts";
 import { textOfCertificate } from "../../../security/auth/access.ts";
+import { BUILT_IN } from "../../../security/auth/built-in-roles.ts";
 import { s3SecretOf } from "../../../security/auth/s3-secret.ts";
 import { COOKIE } from "../../listener/credentials.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";
@@ -20,7 +21,7 @@ import {
   stateOf,
 } from "../handler/control.ts";
 import { apiTokenRequestSchema, loginSchema, renewSchema } from "../handler/schemas.ts";
-import { BUILT_IN, grantView } from "./roles.ts";
+import { grantView } from "./roles.ts";
 
 // The handlers of clients' tokens, and of the login to the console.
 

@@ -1,6 +1,6 @@
 import { z } from "@hono/zod-openapi";
 import { ProblemError } from "../../../core/kernel/problem-error.ts";
-import { agreedIssuerSchema, type Issuer, issuerSchema } from "../../../core/metadata/issuers.ts";
+import { agreedIssuerSchema, type Issuer, issuerSchema, SKEW_MS_USUAL } from "../../../core/metadata/issuers.ts";
 import { count, name } from "../../../core/metadata/schemas.ts";
 import { sorted } from "../../../core/metadata/state.ts";
 import { check, type View } from "../../../db/api.ts";
@@ -11,8 +11,6 @@ import { ensureBuiltInRole } from "./access.ts";
 import { mustStayApart } from "./roles.ts";
 
 // The handlers that manage the issuers whose JWTs authenticate users.
-
-const SKEW_MS = 60_000;
 
 export const issuerRequestSchema = z
   .strictObject({ ...issuerSchema.shape, skewMs: issuerSchema.shape.skewMs.exactOptional() })
@@ -56,7 +54,7 @@ export async function putIssuer(api: Api, call: HttpRequest, id: string): Promis
   const forwarded = redirectToLeader(api, call);
   if (forwarded) return forwarded;
   const issuer = check(name, id, "bad-issuer");
-  const trust = { skewMs: SKEW_MS, ...check(issuerRequestSchema, await readSmallJson(call), "bad-issuer") };
+  const trust = { skewMs: SKEW_MS_USUAL, ...check(issuerRequestSchema, await readSmallJson(call), "bad-issuer") };
   const state = stateOf(api);
   mustStayApart(state, { issuers: new Map(state.issuers).set(issuer, { ...trust, issuer, version: 0 }) });
   for (const role of trust.roles) await ensureBuiltInRole(api, call, role);

@@ -1,7 +1,7 @@
 import { limited } from "../../../core/metadata/schemas.ts";
 import { sorted } from "../../../core/metadata/state.ts";
 import { check } from "../../../db/api.ts";
-import { nameOf } from "../../../security/oidc/person.ts";
+import { meteredName } from "../../../security/oidc/person.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";
 import { type Api, baseHeaders, jsonResponse } from "../handler/api.ts";
 import { checkWrite, commitChange, readSmallJson, redirectToLeader, stateOf } from "../handler/control.ts";
@@ -20,7 +20,7 @@ export async function putLimits(api: Api, call: HttpRequest, id: string): Promis
   checkWrite(call);
   const forwarded = redirectToLeader(api, call);
   if (forwarded) return forwarded;
-  const who = check(limited, meteredName(api, id), "bad-limits");
+  const who = check(limited, meteredName(stateOf(api), id, api.env.sha256), "bad-limits");
   const limits = check(limitsRequestSchema, await readSmallJson(call), "bad-limits");
   const version = await commitChange(api, call, { kind: "set-limits", who, limits });
   return jsonResponse(api, call, { who, ...limits, version });
@@ -31,18 +31,9 @@ export async function deleteLimits(api: Api, call: HttpRequest, id: string): Pro
   const forwarded = redirectToLeader(api, call);
   if (forwarded) return forwarded;
   // Earlier releases stored a user's limits under the name as it was typed.
-  const metered = meteredName(api, id);
+  const metered = meteredName(stateOf(api), id, api.env.sha256);
   const stored = [...new Set([id, metered])].filter((name) => stateOf(api).limits.has(name));
   for (const name of stored.length > 0 ? stored : [metered])
     await commitChange(api, call, { kind: "set-limits", who: check(limited, name, "bad-limits"), limits: null });
   return new Response(null, { status: 204, headers: baseHeaders(api, call) });
-}
-
-/** A user whose `sub` is long or not ASCII is metered under a hashed name, so limits stored for `ISSUER:sub` would apply to nobody. */
-function meteredName(api: Api, id: string): string {
-  const [, issuer, sub] = /^([^:#]+):(.+)$/s.exec(id) ?? [];
-  if (issuer === undefined || sub === undefined) return id;
-  const { issuers, apiTokens } = stateOf(api);
-  const isLabel = [...apiTokens.values()].some(({ label }) => label === id);
-  return issuers.has(issuer) && !isLabel ? nameOf({ issuer }, sub, api.env.sha256) : id;
 }

@@ -8,7 +8,8 @@ import { REFUSALS } from "../../../core/metadata/refusals.ts";
 import { type AccessRole, accessRoleSchema, name } from "../../../core/metadata/schemas.ts";
 import { sorted } from "../../../core/metadata/state.ts";
 import { check, type View } from "../../../db/api.ts";
-import { type FilledGrant, type Grant, grantText, type Verb } from "../../../security/auth/key-rules.ts";
+import { BUILT_IN } from "../../../security/auth/built-in-roles.ts";
+import { type FilledGrant, grantText } from "../../../security/auth/key-rules.ts";
 import { checkParameters, flagOf, type HttpRequest, parseQuery } from "../../listener/request.ts";
 import { type Api, baseHeaders, jsonResponse, rfc3339 } from "../handler/api.ts";
 import {
@@ -37,18 +38,6 @@ export const roleRequestSchema = z.strictObject({ grants, cases: casesSchema.exa
 export const trialRequestSchema = z
   .strictObject({ grants: grants.exactOptional(), cases: casesSchema })
   .openapi("RoleTrial", { description: "With `grants`, these decide instead of the role's own." });
-
-const everywhere = (...verbs: Verb[]): Grant[] => verbs.map((verb) => ({ verb, bucketPrefix: "" }));
-
-/** Roles that exist without being created and can't be changed. They are written to the cluster state when a token first uses
- *  them. */
-export const BUILT_IN: ReadonlyMap<string, readonly Grant[]> = new Map([
-  ["reader", everywhere("read")],
-  // A write with the context of a read can resolve a conflict, so writers need this right, too.
-  ["writer", everywhere("read", "write", "resolve")],
-  ["operator", everywhere("read", "resolve", "policy", "operate")],
-  ["admin", everywhere("read", "write", "resolve", "policy", "operate", "admin")],
-]);
 
 /** `GET /v1/roles`. */
 export function listRoles(api: Api, call: HttpRequest): Response {
