@@ -21,6 +21,7 @@ const WORKERS = {
   "sockets.worker": "src/runtime/env/real/socket-thread/sockets.worker.ts",
   "blob-files.worker": "src/runtime/env/real/blob-files.worker.ts",
   "queries.worker": "src/db/sql/sqlite/queries.worker.ts",
+  "module.worker": "src/cli/apply/module.worker.ts",
   "copies.worker": "src/db/sql/sqlite/copies.worker.ts",
 };
 

@@ -13,6 +13,7 @@ const COMMAND_LOADERS: ReadonlyMap<string, Load> = new Map<string, Load>([
   ["version", async (parts) => (await import("./version-command.ts")).versionCommand(parts.version)],
   ["node", async (parts) => (await import("./node/node-command.ts")).nodeCommand(parts.runNode, parts.waitFor)],
   ["config", async () => (await import("./config/config-command.ts")).configCommand()],
+  ["apply", async () => (await import("./apply/apply-command.ts")).applyCommand()],
   ["reload", async () => (await import("./config/reload-command.ts")).reloadCommand()],
   ["keys", async () => (await import("./security/keys-command.ts")).keysCommand()],
   ["alarms", async () => (await import("./observe/alarms-command.ts")).alarmsCommand()],

@@ -1,4 +1,5 @@
 import type { Command } from "commander";
+import { applyCommand } from "./apply/apply-command.ts";
 import { backupCommand } from "./backup/backup-command.ts";
 import { clusterCommands } from "./cluster/cluster-commands.ts";
 import { controlCommands } from "./cluster/control-commands.ts";
@@ -53,6 +54,7 @@ export function makeProgram(parts: ProgramParts): Command {
   program.addCommand(versionCommand(parts.version));
   program.addCommand(nodeCommand(parts.runNode, parts.waitFor));
   program.addCommand(configCommand());
+  program.addCommand(applyCommand());
   program.addCommand(reloadCommand());
   program.addCommand(keysCommand());
   program.addCommand(alarmsCommand());

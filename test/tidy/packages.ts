@@ -60,6 +60,11 @@ export const PACKAGES: Readonly<Record<string, Package>> = {
     insteadOf: "fastify (15 packages, own timers)",
     where: [],
   },
+  jiti: {
+    why: "Loads starling.config.ts and its imports on Node 20, which can't strip types; no dependencies",
+    insteadOf: "tsx, esbuild (native), sucrase (14 packages, and module hooks of our own)",
+    where: ["src/cli/apply/module.worker.ts"],
+  },
   jose: {
     why: "Checks the signatures of JWTs; no dependencies",
     insteadOf: "jsonwebtoken (no JWK, no EdDSA)",
@@ -140,9 +145,14 @@ export const PACKAGES: Readonly<Record<string, Package>> = {
     where: ["src/runtime/env/real/web-sockets.ts", "test/runtime/env/env-socket-thread.test.ts", "test/e2e", "bench"],
   },
   yaml: {
-    why: "Says whether a text is YAML, and where it isn't; the OpenAPI tools bring it along",
+    why: "Checks texts, and reads and writes the files of `starling apply`; the OpenAPI tools bring it along",
     insteadOf: "js-yaml (YAML 1.2 in part, no columns)",
-    where: ["src/api/http/cluster/text-syntax.ts", "test/e2e/chart.test.ts", "test/runtime/config/deployment.test.ts"],
+    where: [
+      "src/api/http/cluster/text-syntax.ts",
+      "src/cli/apply",
+      "test/e2e/chart.test.ts",
+      "test/runtime/config/deployment.test.ts",
+    ],
   },
   yjs: {
     why: "Merges its clients' documents",
@@ -181,6 +191,7 @@ export const PACKAGES: Readonly<Record<string, Package>> = {
       "src/security/audit/cluster-events.ts",
       "src/cluster/backup/archive",
       "src/cluster/bootstrap/messages.ts",
+      "src/cli/apply",
     ],
   },
   // ---- development

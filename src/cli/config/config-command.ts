@@ -1,6 +1,7 @@
 import { Command } from "commander";
 import { READ_IF } from "../../runtime/config/aliases.ts";
 import { namesInUse, VARIABLES_ELSEWHERE } from "../../runtime/config/aliases-in-use.ts";
+import { configExportCommand } from "../apply/export-command.ts";
 import { outputOf, withExamples } from "../framework/context.ts";
 import { configGetCommand } from "./config-get.ts";
 import { environmentNow, startSettings, withSettings } from "./config-sources.ts";
@@ -44,6 +45,7 @@ export function configCommand(): Command {
     .description("check a node's settings, and show the configuration of its cluster")
     .addCommand(check)
     .addCommand(configGetCommand())
+    .addCommand(configExportCommand())
     .addCommand(configTextCommand());
 }
 

@@ -2,6 +2,7 @@ import { join, relative, resolve } from "node:path";
 import { Command, Option } from "commander";
 import { hasParentEnded, stopSignals } from "../../platform.ts";
 import { prettyLine } from "../../runtime/logging/log-line.ts";
+import { findFile, USUAL_NAMES } from "../apply/find-file.ts";
 import { contextOf, outputOf, withExamples } from "../framework/context.ts";
 import { CliError, EXIT } from "../framework/exit.ts";
 import { NodeClient } from "../framework/http-client.ts";
@@ -10,7 +11,7 @@ import { formatSpan } from "../output/format.ts";
 import type { Output } from "../output/output.ts";
 import type { DevCluster, DevListener } from "./dev-cluster.ts";
 import { checkNotRunning, removeDevData, startDevCluster } from "./dev-cluster.ts";
-import { nameDevIssuer, startDevIssuer } from "./dev-issuer.ts";
+import { devIssuerUrl, nameDevIssuer, startDevIssuer } from "./dev-issuer.ts";
 import { changeRules, type NetworkRules, withCuts } from "./dev-network.ts";
 import { checkBasePort, DEV_HOST, ensurePlan, readPlan } from "./dev-plan.ts";
 import { devDelaysMs, parseRegionCount, REGIONS_MAX, REGIONS_MIN } from "./dev-regions.ts";
@@ -23,6 +24,7 @@ interface DevOptions {
   readonly regions?: string;
   readonly fresh?: boolean;
   readonly latency?: string;
+  readonly config?: string;
 }
 
 /** @param main the script that runs `starling`, with which each node is started as a separate process */
@@ -32,11 +34,15 @@ export function devCommand(main: string): Command {
     .addOption(new Option("--data <dir>", "where the data lives").default(".starling"))
     .option(
       "--ports <base>",
-      "first port; each further region uses ports ten higher (default: 7001, or the ports of last time)",
+      "the HTTP port of the first region. Its gossip, peer and Redis ports are the next three, the trial issuer has base+9, and each further region uses ports ten higher (default: 7001, or the ports of last time)",
     )
     .option(
       "--regions <n>",
       `start ${REGIONS_MIN} to ${REGIONS_MAX} regions, with the delays between their cities (default: 3 without delays, or the regions of last time)`,
+    )
+    .option(
+      "--config <file>",
+      `apply this file at the start and whenever it changes, and remove the configuration that it doesn't declare (default: ${USUAL_NAMES}, if there is one)`,
     )
     .option("--fresh", "delete the data of this directory's dev cluster first")
     .option("--latency <pairs>", "delay between regions in ms, such as eu-us=80,eu-ap=160")
@@ -91,7 +97,7 @@ async function changeNetwork(
 /** `cut` and `heal` inherit the options of `dev`. If they ignored an option that identifies a cluster, they would change the wrong one. */
 function nodeOfData(command: Command): string | undefined {
   const isGiven = (name: string): boolean => command.getOptionValueSourceWithGlobals(name) === "cli";
-  const inapplicable = ["ports", "regions", "fresh", "latency"].find(isGiven);
+  const inapplicable = ["ports", "regions", "fresh", "latency", "config"].find(isGiven);
   if (inapplicable)
     throw new CliError(
       EXIT.usage,
@@ -110,6 +116,7 @@ async function runDev(options: DevOptions, main: string, out: Output): Promise<v
   const chosenMs = options.latency === undefined ? {} : parseLatency(options.latency);
   const regionCount = options.regions === undefined ? null : parseRegionCount(options.regions);
   const basePort = options.ports === undefined ? null : checkBasePort(Number(options.ports), regionCount);
+  const configFile = findFile(options.config);
   const existingPlan = readPlan(dataDir);
   if (existingPlan) await checkNotRunning(existingPlan);
   if (existingPlan && options.fresh) removeDevData(existingPlan);
@@ -130,14 +137,25 @@ async function runDev(options: DevOptions, main: string, out: Output): Promise<v
     await trial?.close();
     throw error;
   });
+  const ended = new AbortController();
   try {
     const issuer = trial && (await nameDevIssuer(plan, trial.issuer.url).then(() => trial.issuer.url, noSignIn));
+    const target = {
+      plan,
+      issuerUrl: devIssuerUrl(plan),
+      out,
+      signal: AbortSignal.any([stopping.signal, ended.signal]),
+    };
+    const file = configFile === null ? null : new (await import("../apply/dev-file.ts")).DevFile(configFile, target);
+    await file?.apply();
     const urls = plan.nodes.map(({ url }) => url);
     if (Object.keys(delayMs).length > 0)
       await changeRules(new NodeClient(urls[0] ?? ""), urls, (rules) => ({ ...rules, delayMs }));
     printReady(out, cluster, issuer, Date.now() - startedMs);
+    void file?.follow();
     await Promise.race([stopping.requested, allGone(cluster)]);
   } finally {
+    ended.abort();
     if (!out.json) out.lines(["", "stopping …"]);
     const killed = await cluster.stop();
     await trial?.close();

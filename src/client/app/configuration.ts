@@ -7,6 +7,8 @@ export interface Configuration {
   readonly issuers?: Readonly<Record<string, IssuerConfiguration>>;
   readonly tables?: Readonly<Record<string, TableConfiguration>>;
   readonly homes?: Readonly<Record<string, HomeConfiguration>>;
+  /** The rate limits of each role, token label or user, named as for `starling limits set`. */
+  readonly limits?: Readonly<Record<string, LimitsConfiguration>>;
 }
 
 export interface BucketConfiguration {
@@ -59,9 +61,22 @@ export interface ColumnConfiguration {
 
 /** The options of `starling home set`. */
 export interface HomeConfiguration {
+  /** Each region with its number of replicas: `eu=3`, or `eu=all`. */
   readonly regions: readonly string[];
   readonly buckets?: readonly string[];
+  /** If this is left out, an existing home keeps its shards, and a new home gets 16. */
   readonly shards?: number;
   readonly outside?: string;
   readonly together?: string;
+}
+
+/** The options of `starling limits set`. */
+export interface LimitsConfiguration {
+  /** Requests per second: `100/s`, or 100. */
+  readonly reads?: string | number;
+  readonly writes?: string | number;
+  /** A size per second: `10MiB/s`. */
+  readonly bytes?: string;
+  readonly streams?: number;
+  readonly connections?: number;
 }

@@ -1,0 +1,44 @@
+import type { Context } from "../framework/context.ts";
+import { CliError, EXIT } from "../framework/exit.ts";
+import { type ConfirmOptions, confirm } from "../homes/home-confirm.ts";
+import { carryOut } from "./carry-out.ts";
+import { itemsOf } from "./check-configuration.ts";
+import { checkPlan, planFor } from "./check-plan.ts";
+import { countText, showPlan, viewOf } from "./differences.ts";
+import { readCluster } from "./read-cluster.ts";
+import { inFile, readFile, textInFile } from "./read-file.ts";
+
+// What `starling apply` does: it reads the file and the cluster, shows the plan, checks it, and carries it out.
+
+export interface ApplyOptions extends ConfirmOptions {
+  readonly check?: boolean;
+  readonly prune?: boolean;
+  readonly allowBreaking?: boolean;
+  readonly reason?: string;
+}
+
+export async function applyFile(context: Context, name: string, options: ApplyOptions): Promise<void> {
+  const { out, client } = context;
+  const { check = false, dryRun = false, prune = false, allowBreaking = false, reason } = options;
+  const file = await readFile(name);
+  await inFile(file, async () => {
+    const declared = itemsOf(file.configuration);
+    const cluster = await readCluster(client);
+    const plan = planFor(declared, cluster, prune);
+    const view = viewOf(plan);
+    const report = (applied: boolean, summary: string): void =>
+      out.result({ file: name, applied, ...view }, () => out.line(summary));
+    if (!out.json) showPlan(out, view);
+    if (plan.changes.length === 0) return report(false, `nothing to change: the cluster has what ${name} declares`);
+    if (check) {
+      out.result({ file: name, applied: false, ...view }, () => {});
+      throw new CliError(EXIT.failed, `the cluster differs from ${name} by ${countText(view)}`);
+    }
+    const { steps, warnings, regionChanges } = await checkPlan(client, cluster, plan, allowBreaking);
+    for (const warning of warnings) out.note(`warning: ${textInFile(file, warning)}`);
+    await confirm(context, Promise.resolve({ regionChanges }), { yes: options.yes === true || dryRun });
+    if (dryRun) return report(false, `${countText(view)} can be applied; nothing was changed`);
+    await carryOut(context, steps, { state: cluster.state, reason });
+    report(true, `applied ${countText(view)}`);
+  });
+}

@@ -1,0 +1,103 @@
+import type { ResponseOf } from "../../api/http/response-types.ts";
+import { hasFeature } from "../../core/kernel/features.ts";
+import { type ControlState, placeOfPolicy } from "../../core/metadata/state.ts";
+import type { Context } from "../framework/context.ts";
+import { exactText } from "../framework/exact-json.ts";
+import { CliError, EXIT } from "../framework/exit.ts";
+import { mustHaveShards, untilResharded } from "../homes/resharding.ts";
+import { writeHeaders } from "../records/write-options.ts";
+import { placeOf } from "./items.ts";
+import { requestFor, STALL_MS } from "./requests.ts";
+import type { Step } from "./steps.ts";
+
+// Sends the steps of a checked plan, one after the other. Each step is conditional on the version that the plan was made from, so it
+// never overwrites a change that the plan didn't show.
+
+export interface CarryOptions {
+  /** The state from which the plan was made. */
+  readonly state: ControlState;
+  readonly reason?: string | undefined;
+}
+
+/** Rejects with a CliError that says which steps were applied. */
+export async function carryOut(
+  context: Context,
+  steps: readonly Step[],
+  { state, reason }: CarryOptions,
+): Promise<void> {
+  /** The versions that earlier steps have made. A role or a home may have two steps. */
+  const versions = new Map<string, number>();
+  for (const [at, step] of steps.entries()) {
+    const place = placeOf(step);
+    const expected = isConditional(step, state) ? (versions.get(place) ?? versionBefore(step, state)) : undefined;
+    const headers = {
+      ...writeHeaders({ ...(reason !== undefined && { reason }) }),
+      ...(expected !== undefined && { "if-match": `"${expected}"` }),
+    };
+    try {
+      versions.set(place, await send(context, step, headers));
+    } catch (error) {
+      throw error instanceof CliError ? failureAt(steps, at, error) : error;
+    }
+  }
+}
+
+/** Limits have no version of their own. */
+function isConditional({ kind }: Step, state: ControlState): boolean {
+  return kind !== "limits" && (kind !== "role" || hasFeature(state, "roleVersions"));
+}
+
+/** A removed policy keeps a version, for its history. */
+function versionBefore({ kind, name, prefix, before }: Step, { policies }: ControlState): number {
+  const row = kind === "policy" ? policies.get(placeOfPolicy({ bucket: name, prefix: prefix || undefined })) : before;
+  return row?.version ?? 0;
+}
+
+/** Returns the item's new version. */
+async function send(context: Context, step: Step, conditions: Readonly<Record<string, string>>): Promise<number> {
+  const { method, path, query, body } = requestFor(step);
+  const content =
+    body === undefined
+      ? { headers: conditions }
+      : { body: exactText(body), headers: { ...conditions, "content-type": "application/json" } };
+  const response = await context.client.request(method, `${path}?${new URLSearchParams(query)}`, {
+    ...content,
+    stallTimeoutMs: STALL_MS,
+  });
+  const text = await response.text();
+  if (method === "DELETE") return 0;
+  const result = JSON.parse(text) as { readonly version: number };
+  if (step.kind === "home") await awaitHome(context, step, result as HomeResponse);
+  const { problem = null } = step.kind === "issuer" ? (result as ResponseOf<"PUT /v1/issuers/{id}">).keys : {};
+  if (problem !== null)
+    context.out.note(
+      `warning: ${placeOf(step)}: the node can't fetch the issuer's keys, and keeps retrying: ${problem}`,
+    );
+  return result.version;
+}
+
+type HomeResponse = ResponseOf<"GET /cluster/homes/{id}"> & { readonly waitingFor: readonly string[] };
+
+async function awaitHome(context: Context, step: Step & { readonly kind: "home" }, view: HomeResponse): Promise<void> {
+  mustHaveShards(view, step.after?.value.shards);
+  if (step.isResharding && view.resharding) await untilResharded(context, view);
+  else if (view.waitingFor.length > 0)
+    context.out.note(`warning: ${placeOf(step)}: not ready yet: ${view.waitingFor.join(", ")}`);
+}
+
+function failureAt(steps: readonly Step[], at: number, { exitCode, message }: CliError): CliError {
+  const places = steps.map(placeOf);
+  const isUnknown = exitCode === EXIT.unreachable || exitCode === EXIT.unavailable;
+  const left = [...new Set(places.slice(isUnknown ? at + 1 : at))];
+  const applied = [...new Set(places.slice(0, at))].map((place) =>
+    places.includes(place, at) ? `${place} (in part)` : place,
+  );
+  const why = message.includes("412 version-mismatch") ? "somebody has changed this since the plan was made" : message;
+  return new CliError(exitCode, [
+    `${places[at]}: ${why}`,
+    `applied: ${applied.join(", ") || "nothing"}`,
+    ...(isUnknown ? [`perhaps applied: ${places[at]}`] : []),
+    ...(left.length > 0 ? [`not applied: ${left.join(", ")}`] : []),
+    "to finish, apply the configuration again",
+  ]);
+}
