@@ -17,6 +17,7 @@ const out = join(root, "dist/package");
 const EXPORTS = {
   gossip: "gossip/drivers/pool.ts",
   "gossip/machine": "gossip/index.ts",
+  testing: "src/testing/index.ts",
 };
 
 /** The same for what browsers import, too: one file each, in which Node's modules are an error. */
@@ -57,6 +58,7 @@ const { bundles: pages } = await import("./pages.mjs");
 
 const program = await writeProgram(out, {
   exports: EXPORTS,
+  plugins: [{ name: "clients of the testing entry", resolveId: clientForTesting }],
   sqliteBinary: "'/native/' + process.platform + '-' + process.arch + '.node'",
   // Five seconds. At quality 9 it takes one second, and the package is some 100 kB larger.
   brotliQuality: 11,
@@ -71,6 +73,14 @@ for (const [name, source] of Object.entries(BROWSER_EXPORTS)) bundles.push(await
 for (const { name, source } of Object.values(ON_DEMAND)) bundles.push(await bundleForBrowsers(name, source));
 addTypes();
 writeFileSync(join(out, "NOTICES.txt"), notices(bundles.flatMap(({ output }) => output)));
+
+/** starlingdb/testing imports the clients that applications import, so that `instanceof StarlingError` holds in tests. */
+function clientForTesting(id, importer) {
+  if (!importer || dirname(importer) !== join(root, "src/testing")) return null;
+  const isImported = ([, source]) => join(root, source) === join(dirname(importer), id);
+  const [name] = Object.entries(BROWSER_EXPORTS).find(isImported) ?? [];
+  return name ? { id: `./${name}.js`, external: true } : null;
+}
 
 async function bundleForBrowsers(name, source) {
   const [, errors] = ERRORS_FROM.find(([names]) => names.test(name)) ?? [];

@@ -15,6 +15,8 @@ const root = join(dirname(fileURLToPath(import.meta.url)), "..");
 /** Files that start as threads. Each comes out beside the code that starts it, so that this finds it everywhere:
  *  `new Worker(new URL(`./NAME${extname(import.meta.url)}`, import.meta.url))`. */
 const WORKERS = {
+  // A process, and not a thread. src/testing/processes.ts starts it.
+  "testing/supervisor": "src/testing/supervisor.ts",
   "node-sqlite.worker": "src/storage/sqlite/node-sqlite.worker.ts",
   "node-sqlite-alone.worker": "src/storage/sqlite/node-sqlite-alone.worker.ts",
   "engines.worker": "src/replica/documents/threads/engines.worker.ts",
@@ -60,14 +62,16 @@ export async function updateBundle(onStale = () => {}) {
 }
 
 /** Replaces the folder `out` only when the new program is complete, because bin/starling.mjs runs the newest one that it finds.
- *  `exports` are further entries, by name. `sqliteBinary` is an expression for the binary's path from `out`. `complete` adds files. */
-export async function writeProgram(out, { exports = {}, sqliteBinary, brotliQuality, complete = () => {} }) {
+ *  `exports` are further entries, by name, and `plugins` are for the bundler.
+ *  `sqliteBinary` is an expression for the binary's path from `out`. `complete` adds files. */
+export async function writeProgram(out, options) {
+  const { exports = {}, plugins = [], sqliteBinary, brotliQuality, complete = () => {} } = options;
   const started = new Date();
   mkdirSync(dirname(out), { recursive: true });
   const work = mkdtempSync(`${out}-`);
   const folder = join(work, "new");
   try {
-    const bundle = await bundleProgram(exports, sqliteBinary);
+    const bundle = await bundleProgram(exports, plugins, sqliteBinary);
     for (const chunk of bundle.output.filter(({ type }) => type === "chunk")) {
       write(join(folder, chunk.fileName), chunk.code);
       if (chunk.map && !chunk.fileName.includes("/"))
@@ -107,7 +111,7 @@ function prefixed(prefix, entries) {
   return Object.fromEntries(Object.entries(entries).map(([name, source]) => [prefix + name, join(root, source)]));
 }
 
-async function bundleProgram(exports, sqliteBinary) {
+async function bundleProgram(exports, plugins, sqliteBinary) {
   // bin/setup.mjs imports this file before any package is installed.
   const { build } = await import("rolldown");
   const replaced = [
@@ -121,7 +125,9 @@ async function bundleProgram(exports, sqliteBinary) {
     write: false,
     // Packages in CommonJS look for their files beside themselves: that is here now.
     transform: { define: { __dirname: "import.meta.dirname", __filename: "import.meta.filename" } },
+    makeAbsoluteExternalsRelative: false,
     plugins: [
+      ...plugins,
       {
         name: "replaced modules",
         load: (id) => replaced.find(([file]) => withSlashes(id).endsWith(file))?.[1] ?? null,

@@ -8,6 +8,12 @@ import { brotliDecompressSync } from "node:zlib";
 
 const manifest = createRequire(import.meta.url).resolve("starlingdb/package.json");
 
+/** The folder of package.json. */
+export const PACKAGE_ROOT: string = dirname(manifest);
+
+/** True if the running code is what `npm pack` ships, and not another build of a checkout. */
+export const IS_PACKAGE_BUILD: boolean = import.meta.dirname === join(PACKAGE_ROOT, "dist/package");
+
 /** Written beside the built code (bin/build-id.mjs). Missing if nothing was built, or if the sources have no git history. */
 const buildId = join(import.meta.dirname, "build-id");
 
@@ -24,7 +30,7 @@ const PACKED = ".br";
 /** A file of `assets/`. The installed package has it beside its code (bin/bundle.mjs). */
 export function readAsset(name: string): Buffer {
   const packed = join(import.meta.dirname, name + PACKED);
-  return read(existsSync(packed) ? packed : join(dirname(manifest), "assets", name));
+  return read(existsSync(packed) ? packed : join(PACKAGE_ROOT, "assets", name));
 }
 
 function read(path: string): Buffer {
@@ -33,7 +39,7 @@ function read(path: string): Buffer {
 
 /** The pages of a folder as bin/pages.mjs built them, by `folder/name`. Empty in a checkout without a build. */
 export function readPages(folder: "console" | "examples"): [string, Uint8Array][] {
-  const path = join(dirname(manifest), "dist/pages", folder);
+  const path = join(PACKAGE_ROOT, "dist/pages", folder);
   const names = existsSync(path) ? readdirSync(path) : [];
   return names.map((name) => [`${folder}/${basename(name, PACKED)}`, read(join(path, name))]);
 }

@@ -16,7 +16,8 @@ import { QUICK_BY_FOLDER } from "./tiers.ts";
 
 const tree = readTree();
 const byPath = new Map(tree.map((file) => [file.path, file]));
-const code = tree.filter(({ path }) => /\.tsx?$/.test(path) && !path.endsWith(".d.ts"));
+// The template is a project with its own packages and tests. test/e2e/new-project.test.ts checks it.
+const code = tree.filter(({ path }) => /^(?!template\/).*\.tsx?$/.test(path) && !path.endsWith(".d.ts"));
 const targetsOf = new Map(code.map((file) => [file.path, importsOf(file).map(({ target }) => target)]));
 const product = code.filter(({ path }) => /^(?:src|crdt|gossip)\//.test(path) && !path.endsWith(".test-kit.ts"));
 
@@ -62,9 +63,9 @@ describe("imports point one way", () => {
     ]);
   });
 
-  it("src has ten groups, and the wiring", () => {
+  it("src has eleven groups, and the wiring", () => {
     const folders = new Set(product.flatMap(({ path }) => /^src\/([^/]+)\//.exec(path)?.[1] ?? []));
-    expect(folders.size).toBeLessThanOrEqual(11);
+    expect(folders.size).toBeLessThanOrEqual(12);
   });
 
   it("each relative import names a file that is there", () => {
@@ -194,7 +195,7 @@ describe("what a reader relies on", () => {
 
   it("no source file is there that nothing leads to", () => {
     const entries = product.filter(({ path }) =>
-      /^(?:src\/main|crdt\/index|gossip\/index|gossip\/drivers\/pool|src\/client\/(?:app\/|offline\/(?:\w+\/|test-kit\/)?)?(?:index|react|preload|sign-out)|src\/api\/console\/main)\.tsx?$/.test(
+      /^(?:src\/main|src\/testing\/index|crdt\/index|gossip\/index|gossip\/drivers\/pool|src\/client\/(?:app\/|offline\/(?:\w+\/|test-kit\/)?)?(?:index|react|preload|sign-out)|src\/api\/console\/main)\.tsx?$/.test(
         path,
       ),
     );

@@ -10,6 +10,7 @@ type Load = (parts: ProgramParts) => Promise<Command>;
 /** The commands of program.ts, except `cluster`: its aliases and hints are added to the whole program. */
 const COMMAND_LOADERS: ReadonlyMap<string, Load> = new Map<string, Load>([
   ["dev", async (parts) => (await import("./demo/dev-command.ts")).devCommand(parts.main)],
+  ["new", async () => (await import("./new/new-command.ts")).newCommand()],
   ["version", async (parts) => (await import("./version-command.ts")).versionCommand(parts.version)],
   ["node", async (parts) => (await import("./node/node-command.ts")).nodeCommand(parts.runNode, parts.waitFor)],
   ["config", async () => (await import("./config/config-command.ts")).configCommand()],

@@ -16,6 +16,7 @@ import { homeCommand } from "./homes/home-command.ts";
 import { moveCommand } from "./homes/move-command.ts";
 import { rebalanceCommand } from "./homes/rebalance-command.ts";
 import { importCommand } from "./import/command.ts";
+import { newCommand } from "./new/new-command.ts";
 import type { RunNode, WaitFor } from "./node/node-command.ts";
 import { nodeCommand } from "./node/node-command.ts";
 import { alarmsCommand } from "./observe/alarms-command.ts";
@@ -50,6 +51,7 @@ export interface ProgramParts {
 /** Builds the `starling` program with all its commands. A new command also needs a row in named-command.ts. */
 export function makeProgram(parts: ProgramParts): Command {
   const program = rootCommand(parts.version);
+  program.addCommand(newCommand());
   program.addCommand(devCommand(parts.main));
   program.addCommand(versionCommand(parts.version));
   program.addCommand(nodeCommand(parts.runNode, parts.waitFor));

@@ -7,6 +7,7 @@ import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { IS_FULL_RUN } from "../seed.ts";
 import { freePorts, until } from "./cluster.ts";
 import { freeBase, startDev } from "./dev-cluster.ts";
+import { packInto } from "./tarball.ts";
 
 // What somebody has who installs Starling in an empty folder, far from any checkout.
 
@@ -51,14 +52,8 @@ async function expectCluster(app: string, more: (url: string) => void = () => {}
   expect(await dev.ended).toBe(0);
 }
 
-/** `.ci/run` sets E2E_MAIN after it has built dist/package. The gate packs that bundle. Elsewhere it may be missing or
- *  stale, so `npm pack` builds it with the `prepack` script, as for a release. */
-const PACKS_BUILT_BUNDLE = !IS_FULL_RUN && process.env.E2E_MAIN !== undefined;
-
 beforeAll(() => {
-  const scripts = PACKS_BUILT_BUNDLE ? ["--ignore-scripts"] : [];
-  const printed = run(ROOT, "npm", "pack", ...scripts, "--silent", "--pack-destination", away);
-  tarball = join(away, printed.trim().split("\n").at(-1) ?? "");
+  tarball = packInto(away);
 }, 300_000);
 
 afterAll(() => {
@@ -76,8 +71,10 @@ describe("the package", () => {
   it("is one package, without tests, and with the notices of what is in it", () => {
     expect(readdirSync(join(app, "node_modules")).filter((name) => !name.startsWith("."))).toEqual(["starlingdb"]);
     console.log(`the package: ${statSync(tarball).size} bytes`);
+    // The template has the test of a new project.
     const files = filesOf(app);
-    expect(files.filter((file) => /(?:^|\/)(?:test|bench)\/|\.test|\.map$/.test(file))).toEqual([]);
+    const own = files.filter((file) => !file.startsWith("template/"));
+    expect(own.filter((file) => /(?:^|\/)(?:test|bench)\/|\.test|\.map$/.test(file))).toEqual([]);
     expect(files).toContain("dist/package/lines/main.js.json");
     const folder = join(app, "node_modules/starlingdb");
     // A path of the machine that packed it would work nowhere else.

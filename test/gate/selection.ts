@@ -33,7 +33,7 @@ export const BY_FOLDER: Readonly<Record<string, readonly string[]>> = {
   "src/api/postgres": ["postgres"],
   "src/api/redis": ["redis"],
   "src/api/s3": ["opentofu", "s3"],
-  "src/cli": ["cli", "dev", "import-once", "kill-import"],
+  "src/cli": ["cli", "dev", "import-once", "kill-import", "new-project"],
   "src/client": ["offline"],
   "src/cluster/backup": ["backup", "fire-drill", "replay", "restore"],
   "src/cluster/bootstrap": ["joining"],
@@ -47,6 +47,8 @@ export const BY_FOLDER: Readonly<Record<string, readonly string[]>> = {
   "src/runtime": ["faults-network", "ports", "reload", "socket-thread", "traces"],
   "src/security": ["audit", "persons", "secure", "tokens"],
   "src/storage": ["damage", "faults-full", "faults-io", "faults-torn", "node-sqlite"],
+  "src/testing": ["new-project", "testing"],
+  template: ["new-project"],
 };
 
 /** The other files are dealt into this many shares of about equal cost, and the seed chooses one share. */

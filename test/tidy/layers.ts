@@ -44,12 +44,20 @@ export const LAYERS: readonly string[] = [
   "src/node",
   "src/cli",
   "src/main.ts",
+  "src/testing",
 ];
 
 /** Code that touches the machine, or stands in for it, and who may import it. All others get it handed in, so that the simulator can run
  *  them. */
 const DRIVERS: Readonly<Record<string, readonly string[]>> = {
-  "src/platform.ts": ["src/storage/sqlite", "src/runtime/env/real", "src/db/sql/sqlite", "src/cli", "src/main.ts"],
+  "src/platform.ts": [
+    "src/storage/sqlite",
+    "src/runtime/env/real",
+    "src/db/sql/sqlite",
+    "src/cli",
+    "src/main.ts",
+    "src/testing",
+  ],
   "src/storage/sqlite": ["src/runtime/env/real", "src/db/sql/sqlite", "src/main.ts"],
   "src/storage/disk-space.ts": ["src/storage/sqlite", "src/runtime/env/real"],
   "src/storage/memory": [],

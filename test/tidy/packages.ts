@@ -178,6 +178,7 @@ export const PACKAGES: Readonly<Record<string, Package>> = {
       "test/runtime/transport/rpc.test.ts",
       "test/db/schemas/compile.test.ts",
       "test/client/app",
+      "test/e2e/testing.test.ts",
       "src/replica/sync/messages.ts",
       "src/replica/relay/messages.ts",
       "src/cluster/followers/member-feed.ts",

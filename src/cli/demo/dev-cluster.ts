@@ -29,6 +29,8 @@ export interface DevCluster {
   readonly gone: Promise<void>;
   /** Asks all nodes to stop, and kills them after 10 s. Resolves when all have ended, with the ids of those that had to be killed. */
   stop(): Promise<string[]>;
+  /** Kills all nodes at once, for a cluster whose data is no longer needed. Resolves when all have ended. */
+  kill(): Promise<void>;
 }
 
 // On busy machines, a start takes minutes. Ctrl-C ends the wait, and a node that exits is reported immediately.
@@ -84,12 +86,7 @@ export async function startDevCluster(
   cancelled: AbortSignal,
 ): Promise<DevCluster> {
   await checkPortsFree(
-    plan.nodes.flatMap((node) => [
-      { host: DEV_HOST, port: node.clientPort, udp: false, what: `${node.id}'s client port` },
-      { host: DEV_HOST, port: node.gossipPort, udp: true, what: `${node.id}'s gossip port` },
-      { host: DEV_HOST, port: node.peerPort, udp: false, what: `${node.id}'s peer port` },
-      { host: DEV_HOST, port: node.redisPort, udp: false, what: `${node.id}'s Redis port` },
-    ]),
+    portsOf(plan),
     `Stop the program that uses it, or choose other ports: starling dev --ports ${otherBasePort(plan)}`,
   );
   if (!plan.nodes.some(({ dataDir }) => existsSync(dataDir)))
@@ -113,7 +110,13 @@ export async function startDevCluster(
     throw error;
   }
   ready = true;
-  return { plan, gone: Promise.all(children.map(({ exited }) => exited)).then(() => undefined), stop };
+  const gone = Promise.all(children.map(({ exited }) => exited)).then(() => undefined);
+  const kill = (): Promise<void> => {
+    ready = false;
+    for (const { running } of children) running.kill("SIGKILL");
+    return gone;
+  };
+  return { plan, gone, stop, kill };
 }
 
 function startChild(plan: DevPlan, node: DevNode, main: string): Child {
@@ -218,6 +221,16 @@ interface WantedPort {
   readonly udp: boolean;
   /** The purpose of the port, such as "eu's client port". */
   readonly what: string;
+}
+
+/** Returns the ports on which the nodes will listen. */
+export function portsOf(plan: DevPlan): WantedPort[] {
+  return plan.nodes.flatMap((node) => [
+    { host: DEV_HOST, port: node.clientPort, udp: false, what: `${node.id}'s client port` },
+    { host: DEV_HOST, port: node.gossipPort, udp: true, what: `${node.id}'s gossip port` },
+    { host: DEV_HOST, port: node.peerPort, udp: false, what: `${node.id}'s peer port` },
+    { host: DEV_HOST, port: node.redisPort, udp: false, what: `${node.id}'s Redis port` },
+  ]);
 }
 
 /** Rejects if another program uses one of the ports, with a sentence that names the first such port. */
