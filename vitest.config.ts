@@ -39,6 +39,9 @@ const NOT_IN_A_HOME = process.env.HTTP_SHARDS ? WITHOUT_HOME.map((name) => `test
 /** The files that the gate leaves out (test/gate/selection.ts). `.ci/run` sets the variable. */
 const LEFT_OUT = process.env.CI_LEFT_OUT?.split("\n").filter(Boolean) ?? [];
 
+/** Whether the tests that pack the package also build it (test/e2e/tarball.ts). They must then take turns. */
+const REBUILDS_PACKAGE = process.env.TEST_ALL === "1" || process.env.E2E_MAIN === undefined;
+
 /** Some folders in test/e2e install packages, which may come with tests of their own. */
 const INSTALLED = "**/node_modules/**";
 
@@ -66,7 +69,7 @@ export default defineConfig({
       project("in-process", ["test/**/*.test.ts"], [...QUICK_WITHOUT_LAWS, ...ISOLATED], { isolate: false }),
       // Real nodes often wait for each other, so a third worker keeps both cores busy.
       project("isolated", ISOLATED, [...QUICK, ...ALONE, ...LAST], { maxWorkers: 3, sequence: { groupOrder: 1 } }),
-      project("last", LAST, [], { sequence: { groupOrder: 2 } }),
+      project("last", LAST, [], { ...(REBUILDS_PACKAGE && { maxWorkers: 1 }), sequence: { groupOrder: 2 } }),
       project("alone", ALONE, [], { maxWorkers: 1, sequence: { groupOrder: 3 } }),
     ],
     pool: "forks",

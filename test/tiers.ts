@@ -68,9 +68,9 @@ export const QUICK: readonly string[] = files("tidy", ...new Set(Object.values(Q
 /** Tests that start processes, or use the machine's sockets and disks. Each file gets a process of its own. */
 export const ISOLATED: readonly string[] = files("{e2e,mutants,fuzz,storage,runtime/env}/**/*");
 
-/** Tests that need the machine for themselves. One counts how much load a node bears. Another adds and removes network interfaces,
- *  at which Chromium ends the requests of all its pages with ERR_NETWORK_CHANGED. The third may rebuild the package. */
-export const ALONE: readonly string[] = files("e2e/flood", "e2e/faults-network", "e2e/new-project");
+/** Tests that need the machine for themselves. One counts how much load a node bears. The other adds and removes network interfaces,
+ *  at which Chromium ends the requests of all its pages with ERR_NETWORK_CHANGED. */
+export const ALONE: readonly string[] = files("e2e/flood", "e2e/faults-network");
 
 /** Tests that rebuild the package, or measure time and memory. They run when no cluster does. */
-export const LAST: readonly string[] = files("e2e/package", "fuzz/fuzz");
+export const LAST: readonly string[] = files("e2e/package", "e2e/new-project", "fuzz/fuzz");

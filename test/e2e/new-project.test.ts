@@ -73,8 +73,9 @@ test("with node:test, a version 1 device with unsent edits comes back as version
     import { StarlingError as OnlineError } from "starlingdb/client";
     import { StarlingError } from "starlingdb/client/offline";
     import { startCluster } from "starlingdb/testing";
-    import v1 from "./v1.mjs";
-    import v2 from "./v2.mjs";
+
+    const declaration = async (version) => (await import(\`./v\${version}.mjs\`)).default;
+    const [v1, v2] = [await declaration(1), await declaration(2)];
 
     test("version 2", async (t) => {
       const cluster = await startCluster(v1);

@@ -9,7 +9,7 @@ const records = { "members/": setOf(z.string()), "team/": map({ title: z.string(
 const rightsIn = (bucket: string): string[] => [`write:${bucket}/team/{sub in members/}/`, `write:${bucket}/open/`];
 const app = defineApp({
   buckets: { work: { records }, homed: { records } },
-  homes: { west: { regions: ["us", "ap"], buckets: ["homed"], shards: 2 } },
+  homes: { west: { regions: ["us=1", "ap=1"], buckets: ["homed"], shards: 2 } },
   roles: { member: [...rightsIn("work"), ...rightsIn("homed"), "write:groups/{groups}/"] },
   issuers: { login: { url: "https://login.example.com/", audiences: ["work"], roles: ["member"] } },
 });
@@ -31,7 +31,7 @@ afterEach(async () => {
   for (const device of devices.splice(0)) device.close();
   await cluster.heal();
 });
-afterAll(() => cluster.stop());
+afterAll(() => cluster?.stop());
 
 test("after `synced`, each edit has reached the devices in other regions", async () => {
   const [phone, laptop] = [await deviceOf("ada", "eu"), await deviceOf("bob", "ap")];
@@ -151,7 +151,7 @@ test("unknown regions and options are errors", async () => {
 });
 
 test("a stopped cluster has no nodes and no open devices", async () => {
-  const other = await startCluster({ roles: { guest: ["read"] } });
+  const other = await startCluster({ buckets: { shop: {} } });
   const phone = await (await other.user("ada")).device("shop");
   await other[Symbol.asyncDispose]();
   expect(phone.status).toBe("closed");
