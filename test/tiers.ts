@@ -57,7 +57,8 @@ export const QUICK_BY_FOLDER: Readonly<Record<string, readonly string[]>> = {
   "src/api/redis": ["api/redis/regions"],
   "src/api/s3": ["api/s3/{bodies,errors}"],
   "src/node": ["runtime/config/{gossip-memory,peer-address}", "e2e/cut"],
-  "src/cli": ["cli/{client,dev-regions,format,help,import-order,local-files,named-command,restore,role}"],
+  "src/cli": ["cli/{client,dev-regions,format,help,import-order,local-files,named-command,restore,role}", "cli/new"],
+  "src/testing": ["testing/*"],
 };
 
 const files = (...names: readonly string[]): string[] => names.map((name) => `test/${name}.test.ts`);
@@ -72,4 +73,4 @@ export const ISOLATED: readonly string[] = files("{e2e,mutants,fuzz,storage,runt
 export const ALONE: readonly string[] = files("e2e/flood", "e2e/faults-network");
 
 /** Tests that rebuild the package, or measure time and memory. They run when no cluster does. */
-export const LAST: readonly string[] = files("e2e/package", "fuzz/fuzz");
+export const LAST: readonly string[] = files("e2e/package", "e2e/new-project", "fuzz/fuzz");

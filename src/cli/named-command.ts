@@ -10,9 +10,11 @@ type Load = (parts: ProgramParts) => Promise<Command>;
 /** The commands of program.ts, except `cluster`: its aliases and hints are added to the whole program. */
 const COMMAND_LOADERS: ReadonlyMap<string, Load> = new Map<string, Load>([
   ["dev", async (parts) => (await import("./demo/dev-command.ts")).devCommand(parts.main)],
+  ["new", async () => (await import("./new/new-command.ts")).newCommand()],
   ["version", async (parts) => (await import("./version-command.ts")).versionCommand(parts.version)],
   ["node", async (parts) => (await import("./node/node-command.ts")).nodeCommand(parts.runNode, parts.waitFor)],
   ["config", async () => (await import("./config/config-command.ts")).configCommand()],
+  ["apply", async () => (await import("./apply/apply-command.ts")).applyCommand()],
   ["reload", async () => (await import("./config/reload-command.ts")).reloadCommand()],
   ["keys", async () => (await import("./security/keys-command.ts")).keysCommand()],
   ["alarms", async () => (await import("./observe/alarms-command.ts")).alarmsCommand()],

@@ -1,4 +1,5 @@
 import type { Command } from "commander";
+import { applyCommand } from "./apply/apply-command.ts";
 import { backupCommand } from "./backup/backup-command.ts";
 import { clusterCommands } from "./cluster/cluster-commands.ts";
 import { controlCommands } from "./cluster/control-commands.ts";
@@ -15,6 +16,7 @@ import { homeCommand } from "./homes/home-command.ts";
 import { moveCommand } from "./homes/move-command.ts";
 import { rebalanceCommand } from "./homes/rebalance-command.ts";
 import { importCommand } from "./import/command.ts";
+import { newCommand } from "./new/new-command.ts";
 import type { RunNode, WaitFor } from "./node/node-command.ts";
 import { nodeCommand } from "./node/node-command.ts";
 import { alarmsCommand } from "./observe/alarms-command.ts";
@@ -49,10 +51,12 @@ export interface ProgramParts {
 /** Builds the `starling` program with all its commands. A new command also needs a row in named-command.ts. */
 export function makeProgram(parts: ProgramParts): Command {
   const program = rootCommand(parts.version);
+  program.addCommand(newCommand());
   program.addCommand(devCommand(parts.main));
   program.addCommand(versionCommand(parts.version));
   program.addCommand(nodeCommand(parts.runNode, parts.waitFor));
   program.addCommand(configCommand());
+  program.addCommand(applyCommand());
   program.addCommand(reloadCommand());
   program.addCommand(keysCommand());
   program.addCommand(alarmsCommand());
