@@ -57,7 +57,10 @@ export const QUICK_BY_FOLDER: Readonly<Record<string, readonly string[]>> = {
   "src/api/redis": ["api/redis/regions"],
   "src/api/s3": ["api/s3/{bodies,errors}"],
   "src/node": ["runtime/config/{gossip-memory,peer-address}", "e2e/cut"],
-  "src/cli": ["cli/{client,dev-regions,format,help,import-order,local-files,named-command,restore,role}"],
+  "src/cli": [
+    "cli/apply/plan",
+    "cli/{client,dev-regions,format,help,import-order,local-files,named-command,restore,role}",
+  ],
 };
 
 const files = (...names: readonly string[]): string[] => names.map((name) => `test/${name}.test.ts`);

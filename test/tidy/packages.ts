@@ -150,6 +150,7 @@ export const PACKAGES: Readonly<Record<string, Package>> = {
     where: [
       "src/api/http/cluster/text-syntax.ts",
       "src/cli/apply",
+      "test/cli/apply",
       "test/e2e/chart.test.ts",
       "test/runtime/config/deployment.test.ts",
     ],
@@ -192,6 +193,7 @@ export const PACKAGES: Readonly<Record<string, Package>> = {
       "src/cluster/backup/archive",
       "src/cluster/bootstrap/messages.ts",
       "src/cli/apply",
+      "test/cli/apply",
     ],
   },
   // ---- development

@@ -9,7 +9,7 @@ import { checkPlan, planFor } from "./check-plan.ts";
 import { devItemsOf } from "./dev-items.ts";
 import { type PlanView, viewOf } from "./differences.ts";
 import type { Mistake } from "./mistakes.ts";
-import { CONSISTENT_CONFIG, readCluster } from "./read-cluster.ts";
+import { readCluster, readView } from "./read-cluster.ts";
 
 // Applies a configuration to a running dev cluster, for `starling dev` and for tests.
 
@@ -20,9 +20,6 @@ export interface DevResult extends PlanView {
 
 const POLL_MS = 25;
 const SPREAD_MS = 15_000;
-/** Nodes that have just started may not reach each other yet, and a home needs all of them. */
-const ATTEMPTS_MAX = 3;
-const RETRY_MS = 500;
 
 /** Makes the cluster's configuration equal to this one: what it doesn't declare is pruned, and the trial issuer gets the roles of its
  *  issuers. Resolves when every node has the result. Rejects with an Error that names the place of each mistake.
@@ -35,28 +32,14 @@ export async function applyToDev(
 ): Promise<DevResult> {
   const declared = itemsOf(configuration);
   const client = new NodeClient(plan.nodes[0]?.url ?? "");
-  const { cluster, view, steps, warnings } = await retried(async () => {
-    const cluster = await readCluster(client);
-    const dev = devItemsOf(declared, issuerUrl, cluster.state);
-    const changes = planFor(dev.items, cluster, true);
-    const { steps, warnings } = await checkPlan(client, cluster, changes, options.allowBreaking);
-    return { cluster, view: viewOf(changes), steps, warnings: [...dev.warnings, ...warnings] };
-  });
+  const cluster = await readCluster(client);
+  const dev = devItemsOf(declared, issuerUrl, cluster.state);
+  const changes = planFor(dev.items, cluster, true);
+  const { steps, warnings } = await checkPlan(client, cluster, changes, options.allowBreaking);
   await carryOut({ client, out: new Output({ json: false, out: process.stderr }) }, steps, { state: cluster.state });
-  const { version } = await client.get(CONSISTENT_CONFIG);
+  const { version } = await readView(client);
   await Promise.all(plan.nodes.map(({ id, url }) => untilVersion(client.at(url), id, version)));
-  return { ...view, warnings };
-}
-
-async function retried<T>(work: () => Promise<T>): Promise<T> {
-  for (let attempt = 1; ; attempt++) {
-    try {
-      return await work();
-    } catch (error) {
-      if (attempt === ATTEMPTS_MAX || !(error instanceof CliError && error.exitCode === EXIT.unavailable)) throw error;
-      await sleep(RETRY_MS);
-    }
-  }
+  return { ...viewOf(changes), warnings: [...dev.warnings, ...warnings] };
 }
 
 async function untilVersion(client: NodeClient, node: string, version: number): Promise<void> {

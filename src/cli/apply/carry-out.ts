@@ -8,6 +8,7 @@ import { mustHaveShards, untilResharded } from "../homes/resharding.ts";
 import { writeHeaders } from "../records/write-options.ts";
 import { placeOf } from "./items.ts";
 import { requestFor, STALL_MS } from "./requests.ts";
+import { withRetries } from "./retries.ts";
 import type { Step } from "./steps.ts";
 
 // Sends the steps of a checked plan, one after the other. Each step is conditional on the version that the plan was made from, so it
@@ -60,10 +61,12 @@ async function send(context: Context, step: Step, conditions: Readonly<Record<st
     body === undefined
       ? { headers: conditions }
       : { body: exactText(body), headers: { ...conditions, "content-type": "application/json" } };
-  const response = await context.client.request(method, `${path}?${new URLSearchParams(query)}`, {
-    ...content,
-    stallTimeoutMs: STALL_MS,
-  });
+  const response = await withRetries(() =>
+    context.client.request(method, `${path}?${new URLSearchParams(query)}`, {
+      ...content,
+      stallTimeoutMs: STALL_MS,
+    }),
+  );
   const text = await response.text();
   if (method === "DELETE") return 0;
   const result = JSON.parse(text) as { readonly version: number };

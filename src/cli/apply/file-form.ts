@@ -15,10 +15,21 @@ const unless = <T>(value: T, usual: unknown): T | undefined => (isSame(value, us
 const formatted = (amount: number | null | undefined, format: (amount: number) => string): string | undefined =>
   typeof amount === "number" ? format(amount) : undefined;
 
+/** Prefers `10GB`, which somebody has typed, to `9765625KiB`. */
+function sizeText(bytes: number): string {
+  const decimal = ["kB", "MB", "GB", "TB"].flatMap((unit, at) =>
+    bytes % 1000 ** (at + 1) === 0 ? `${bytes / 1000 ** (at + 1)}${unit}` : [],
+  );
+  return decimal.reduce(
+    (best, text) => (Number.parseInt(text, 10) < Number.parseInt(best, 10) ? text : best),
+    formatSize(bytes),
+  );
+}
+
 const FORMS: { readonly [K in Kind]: (value: Values[K]) => unknown } = {
   bucket: ({ type, quotaBytes, historyMs, ttlMs }) => ({
     type: type ?? undefined,
-    quota: formatted(quotaBytes, formatSize),
+    quota: formatted(quotaBytes, sizeText),
     history: formatted(historyMs, formatDuration),
     ttl: formatted(ttlMs, formatDuration),
   }),
@@ -63,7 +74,7 @@ const FORMS: { readonly [K in Kind]: (value: Values[K]) => unknown } = {
   limits: ({ reads, writes, bytes, streams, connections }) => ({
     reads: reads && `${reads}/s`,
     writes: writes && `${writes}/s`,
-    bytes: bytes && `${formatSize(bytes)}/s`,
+    bytes: bytes && `${sizeText(bytes)}/s`,
     streams,
     connections,
   }),

@@ -12,6 +12,7 @@ import { pathOf } from "./items.ts";
 import { type Mistake, refuseMistakes } from "./mistakes.ts";
 import type { Cluster } from "./read-cluster.ts";
 import { requestFor, routeOf, STALL_MS } from "./requests.ts";
+import { withRetries } from "./retries.ts";
 import type { Step } from "./steps.ts";
 
 // The checks of a plan that the control plane's state machine doesn't make: the caller's rights, and what only a node can tell.
@@ -33,7 +34,7 @@ export async function checkAtNode(client: NodeClient, cluster: Cluster, steps: r
   for (const step of steps) {
     const path = pathOf(step);
     try {
-      const { warnings = [], regionChanges = [] } = await dryRun(client, cluster, step);
+      const { warnings = [], regionChanges = [] } = await withRetries(() => dryRun(client, cluster, step));
       findings.warnings.push(...warnings.map((problem) => ({ path, problem })));
       findings.regionChanges.push(...regionChanges);
     } catch (error) {
@@ -98,7 +99,8 @@ async function mustBePossible(client: NodeClient, { state }: Cluster, parameter:
   if (level === null) return;
   const owners = ownersOf(state).map((id) => ({ id, region: state.members.get(id)?.region }));
   const nodes = level.among === "region" ? (await client.get("/cluster/nodes")).nodes : [];
-  if (isMet(level, { owners, region: nodes?.find(({ self }) => self)?.region } as unknown as Placed, () => true)) return;
+  if (isMet(level, { owners, region: nodes?.find(({ self }) => self)?.region } as unknown as Placed, () => true))
+    return;
   const list = owners.map(({ id, region }) => `${id} in ${region}`).join(", ");
   throw new CliError(EXIT.refused, `${parameter}=${name} can't be met: the owners are ${list}`);
 }

@@ -15,6 +15,7 @@ import { exactText } from "../framework/exact-json.ts";
 import type { NodeClient } from "../framework/http-client.ts";
 import type { Item, Values } from "./items.ts";
 import { isSame } from "./json-values.ts";
+import { withRetries } from "./retries.ts";
 
 // Reads a cluster's configuration. That takes only the right to read all buckets, so that CI needs no administrator's token.
 
@@ -28,11 +29,13 @@ export interface Cluster {
 type View = ResponseOf<"GET /v1/config">;
 type SchemaSummary = Omit<RecordSchema, "versions"> & { readonly version: number; readonly chars: number };
 
-/** A node that has just started may have to wait for an election. */
-export const CONSISTENT_CONFIG = "/v1/config?consistent&timeoutMs=10000";
+/** Includes every change that any node has confirmed. */
+export function readView(client: NodeClient): Promise<View> {
+  return withRetries(() => client.get("/v1/config?consistent"));
+}
 
 export async function readCluster(client: NodeClient): Promise<Cluster> {
-  const view = await client.get(CONSISTENT_CONFIG);
+  const view = await readView(client);
   const { name, grants } = await client.get("/v1/login");
   const caller = new Principal(name, grants);
   const schemas = await readSchemas(client, view);
