@@ -14,9 +14,10 @@ import { freeBase, startDev } from "./dev-cluster.ts";
 
 // A project with starling.config.ts, its own files and its own packages, under `starling dev`.
 
+// The project's imports have single quotes, so that tidy.test.ts doesn't take them for imports of this file.
 const CONFIG = (issuer: string, more = ""): string => `
-import { defineApp } from "starlingdb/app";
-import { order } from "./src/order";
+import { defineApp } from 'starlingdb/app';
+import { order } from './src/order';
 console.log("a line of the program");
 export default defineApp({
   buckets: { app: { records: { "order/": order } } },
@@ -24,9 +25,9 @@ export default defineApp({
   issuers: { login: { url: "${issuer}", audiences: ["app"], roles: ["member"] } },
 });
 `;
-const ORDER = (limits = "./limits.js"): string => `import { map } from "starlingdb/app";
-import { z } from "zod";
-import { TITLE_MAX } from "${limits}";
+const ORDER = (limits = "./limits.js"): string => `import { map } from 'starlingdb/app';
+import { z } from 'zod';
+import { TITLE_MAX } from '${limits}';
 export const order = map({ title: z.string().max(TITLE_MAX as number) });
 `;
 
