@@ -462,7 +462,13 @@ export class OutOfBounds extends InputError {
   readonly lacking: bigint;
   readonly counter: Bounded;
   readonly held: readonly Held[];
-  constructor({ path, side, lacking, counter, held }: Omit<OutOfBounds, keyof InputError>, where = "") {
+  /** True if a part of the counter can't be used until other nodes have received it. */
+  readonly waitsForReplication: boolean;
+  constructor(
+    { path, side, lacking, counter, held }: Omit<OutOfBounds, keyof InputError | "waitsForReplication">,
+    where = "",
+    waitsForReplication = false,
+  ) {
     const bound = side === "down" ? `below ${counter.min}` : `above ${counter.max}`;
     super("out-of-bounds", `the counter is at ${counter.value}, and must not go ${bound}${where}`);
     this.path = path;
@@ -470,6 +476,7 @@ export class OutOfBounds extends InputError {
     this.lacking = lacking;
     this.counter = counter;
     this.held = held;
+    this.waitsForReplication = waitsForReplication;
   }
 }
 

@@ -1,3 +1,4 @@
+import type { StarlingError } from "./errors.ts";
 import type { Ask } from "./transport.ts";
 
 // Keeps a stream of lines alive: reconnects with backoff and jitter when the stream ends, goes silent or is refused.
@@ -68,9 +69,9 @@ export async function despiteRefusals(
     try {
       return await follow();
     } catch (error) {
-      // A user without rights gets "no such table" instead of a 403.
-      const { status, message } = error as Error & { status?: number };
-      if (status !== 403 && !/no such table/.test(message)) throw error;
+      // For a user without rights, a table doesn't exist, so there is no 403.
+      const { status, problem } = error as Partial<StarlingError>;
+      if (status !== 403 && problem?.because !== "unknown-table") throw error;
       onRefused(error as Error);
       await pause(pauseMs - (PAUSE_MS * Math.random()) / 2, signal);
     }

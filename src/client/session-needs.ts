@@ -2,7 +2,7 @@
 // during a network partition.
 
 import { evictOldest } from "./eviction.ts";
-import { onlyRemoves } from "./op.ts";
+import { COUNT_OPS, COUNTER_OPS, DROPPING_OPS, onlyRemoves } from "./op.ts";
 import { placeOf } from "./places.ts";
 import type { Written } from "./write-order.ts";
 
@@ -20,14 +20,15 @@ export class SessionNeeds {
 
   #noteOne({ bucket, key, ops = [{ op: "delete" }], ttl }: Written): boolean {
     const [id, dropped] = [`${bucket}/${key}`, this.#dropped];
-    const names = ops.map((op) => placeOf(op)[0].op).join();
-    if (/delete|Field/.test(names)) {
+    const names = ops.map((op) => placeOf(op)[0].op);
+    if (names.some((name) => DROPPING_OPS.has(name))) {
       dropped.delete(id);
       evictOldest(dropped.add(id), RECORDS_MAX);
     }
     // A TTL is a delete that takes effect later. But counters with a TTL, as used for rate limits, must stay available.
-    const changesExpiry = ttl === "none" || (Boolean(ttl) && !ops.every(({ op }) => op.endsWith("crement")));
+    const changesExpiry = ttl === "none" || (Boolean(ttl) && !ops.every(({ op }) => COUNT_OPS.has(op)));
     // Changing a counter at a node that is missing its removal would bring back the old sum or share.
-    return changesExpiry || ops.some(onlyRemoves) || (/crement|take|give/.test(names) && dropped.has(id));
+    const changesDropped = dropped.has(id) && names.some((name) => COUNTER_OPS.has(name));
+    return changesExpiry || ops.some(onlyRemoves) || changesDropped;
   }
 }

@@ -1,6 +1,7 @@
 import { type Attempts, attemptsOf, noteAttempt, withRetryAge } from "./attempts.ts";
 import { isSlug, NotYetDurableError, OutcomeUnknownError, StarlingError, StrangerError } from "./errors.ts";
 import { type Call, repeat, WritesInDoubt } from "./in-doubt.ts";
+import { withCurrentMembers } from "./legacy/problem-members.ts";
 import { checkReadOptions } from "./options.ts";
 import { fetchStream } from "./page-streams.ts";
 import { type Place, Routes } from "./routes.ts";
@@ -363,12 +364,12 @@ export class Transport {
     if (
       status === 404 &&
       request.path.startsWith("/v1/kv/") &&
-      (await response.clone().text()).includes('"detail":"there is no such call')
+      (await problemIn(response.clone())).because === "unknown-route"
     )
       throw new StarlingError("bad-url", `${node} has no /v1/kv: give a node's URL without a path`, status);
     if (isFromNode && (response.ok || (status === 404 && isRead(request) && !request.isQuery)))
       return isWhole ? new Response((await response.text()) || null, response) : response;
-    const problem = (await response.json().catch(() => ({}))) as Record<string, unknown>;
+    const problem = await problemIn(response);
     const { type = "http", detail = response.statusText } = problem;
     // An earlier request with the same idempotency key may be applied at any moment, so this is not a refusal.
     const isInProgress = type === "in-progress";
@@ -464,4 +465,8 @@ function neverArrived(error: unknown): boolean {
   if (error instanceof StrangerError) return error.tookNothing;
   const { cause } = error as { cause?: { code?: string } };
   return /^(?:ECONNREFUSED|ENOTFOUND|EHOSTUNREACH)$/.test(cause?.code ?? "");
+}
+
+async function problemIn(response: Response): Promise<Readonly<Record<string, unknown>>> {
+  return withCurrentMembers((await response.json().catch(() => ({}))) as Record<string, unknown>);
 }

@@ -1,8 +1,10 @@
 // Keeps a session's overlapping writes in the order of their calls. An upload, a retry or another connection may delay a write, which would
 // then replace the value of a later call. Each record, and each of its fields, has a lock. Writes that commute share the lock.
 
-import type { Op } from "./op.ts";
+import { COUNTER_OPS, type Op } from "./op.ts";
 import type { Place } from "./routes.ts";
+
+const COMMUTING_OPS: ReadonlySet<string> = new Set([...COUNTER_OPS, "add", "enable"]);
 
 /** Without operations, the write replaces or deletes its whole record. */
 export interface Written extends Place {
@@ -51,7 +53,7 @@ function locksOf(items: readonly Written[]): Map<string, Mode> {
     const name = op.field === undefined ? above : above + JSON.stringify(op.field);
     if (!locks.has(above)) locks.set(above, mode);
     if (op.op === "update") for (const inside of op.ops as Op[]) note(inside, name);
-    else if (!/crement|take|give|add|enable/.test(op.op)) locks.set(name, null);
+    else if (!COMMUTING_OPS.has(op.op)) locks.set(name, null);
   };
   for (const { bucket, key, ops = [{ op: "delete" }], ttl, ifMatch, ifNoneMatch } of items) {
     // A TTL and a condition concern the whole record. Only the first of two writes can match an ETag, or find no record.

@@ -152,8 +152,9 @@ function boundsIn(error: InputError): Record<string, unknown> {
   const { value, min, max } = error.counter;
   const counter = { value: number(value), min: number(min), max: number(max) };
   if (error instanceof HasBounds) return { because: "has-bounds", ...counter };
-  const { side, held } = error;
-  return { ...counter, held: held.map(({ node, [side]: amount }) => ({ node, [side]: number(amount) })) };
+  const { side, waitsForReplication } = error;
+  const held = error.held.map(({ node, [side]: amount }) => ({ node, [side]: number(amount) }));
+  return { ...counter, held, waitsForReplication };
 }
 
 const UNKNOWN =

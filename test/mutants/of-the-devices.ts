@@ -11,7 +11,7 @@ const TWINS: Finder = { tests: "test/sim/scenarios/device-as-region.test.ts", na
 const atNode = (named: RegExp): Finder => ({ tests: "test/db/exact/edits.test.ts", named });
 
 const batch = inFile("src/db/records/edits/batch.ts");
-const sender = inFile("src/client/offline/sender.ts");
+const decisions = inFile("src/client/offline/decisions.ts");
 
 export const ofTheDevices: readonly Mutant[] = [
   inFile("src/client/offline/leader.ts")("send-before-feed", MONTH, [
@@ -27,7 +27,7 @@ export const ofTheDevices: readonly Mutant[] = [
     "const outcomes = await writeAllWithFiles(",
     "await local.replica.writeAll([this.#writeOfMark([])], true);\n    const outcomes = await writeAllWithFiles(",
   ]),
-  sender("drop-on-401", drawn(39), ["[401, 408,", "[408,"]),
+  decisions("drop-on-401", drawn(39), ["status === 401", "status === 0"]),
   inFile("src/client/offline/legacy/sight.ts")("hidden-value-counts-as-seen", QUEUE, [
     "waiting?.[0]?.edit.seen !== place.token",
     "waiting?.[0]?.edit.seen === place.token",

@@ -99,7 +99,7 @@ export const ofTheRemovals: readonly Mutant[] = [
     "[0, Math.max(...numbers)]",
   ]),
   inFile("src/client/offline/values.ts")("own-counts-not-named", written(/own-counts-not-named$/), [
-    "!/delete|Field|reset/.test(placeOf(op)[0].op)",
+    "!REMOVING_COUNTS.has(placeOf(op)[0].op)",
     "true",
   ]),
   sight("names-only-what-shows", written(/names-only-what-shows$/), ["[...itemsOf(synced), ...shown]", "shown"]),

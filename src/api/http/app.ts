@@ -46,6 +46,7 @@ import { demand } from "./security/rights.ts";
 import { makeSockets } from "./streams/sockets.ts";
 import { whileAllowed, whileCounted } from "./streams/stream-guard.ts";
 import { makeStreamSockets } from "./streams/stream-socket.ts";
+import { unknownRoute } from "./unknown-route.ts";
 
 // The composition root of the HTTP API: it checks, routes and counts each request. Requests about one key take a fast path beside the
 // router.
@@ -239,7 +240,7 @@ function routeTable(api: Api, routes: readonly Route[]): Table {
   table.notFound((c) => {
     const { path } = c.env.call;
     const allowed = new Set(patterns.filter(({ pattern }) => pattern.test(path)).map(({ method }) => method));
-    if (allowed.size === 0) throw new ProblemError("not-found", "there is no such call: see /openapi.json");
+    if (allowed.size === 0) throw unknownRoute();
     if (allowed.has("GET")) allowed.add("HEAD");
     throw new ProblemError("method-not-allowed", `this takes ${[...allowed].join(", ")}`, {
       headers: { allow: [...allowed].join(", ") },

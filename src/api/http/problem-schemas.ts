@@ -16,6 +16,14 @@ export const problem = z
     status: z.int(),
     detail: z.string(),
     instance: z.string().optional(),
+    because: z.string().optional().openapi({
+      description:
+        "Narrows the type: `unknown-route` for `not-found`, `unknown-table` for `bad-sql`, and `has-bounds` for `wrong-type`.",
+    }),
+    waitsForReplication: z.boolean().optional().openapi({
+      description:
+        "For `out-of-bounds`: true if a part of the counter can't be used until other nodes have received it, so that a later retry may succeed.",
+    }),
   })
   .openapi("Problem", {
     description: "An error as in RFC 9457. `type` is a short name that stays the same, `detail` says what to do.",

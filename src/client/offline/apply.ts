@@ -1,19 +1,19 @@
 // Checks whether operations fit a record, by applying them to its value as a node would.
 
 import { refused } from "../json.ts";
-import type { Op } from "../op.ts";
+import { BOUNDED_OPS, LOWERING_OPS, type Op } from "../op.ts";
 import { memberOf } from "../places.ts";
 import { isTyped, type Typed } from "../typed-values.ts";
 import type { TypeName } from "../types.ts";
 
 type Fields = Readonly<Record<string, unknown>>;
 
-/** The names of each type's operations. The first match counts, and an operation without one is a counter's. */
-const TYPES: Readonly<Record<Exclude<TypeName, "counter">, RegExp>> = {
-  register: /assign|attach/,
-  flag: /able/,
-  map: /update|Field/,
-  set: /add|remove|clear/,
+/** The names of each type's operations. Any other operation is a counter's. */
+const TYPES: Readonly<Record<Exclude<TypeName, "counter">, readonly string[]>> = {
+  register: ["assign", "attach"],
+  flag: ["enable", "disable"],
+  map: ["update", "removeField"],
+  set: ["add", "remove", "clear"],
 };
 
 /** Returns undefined if no record is left. Throws what every node would refuse as well. Values that the operations don't touch stay
@@ -31,12 +31,12 @@ export function applied(
 
 /** Returns the type to which an operation belongs. */
 export function typeOfOp(op: string): string {
-  return Object.entries(TYPES).find(([, names]) => names.test(op))?.[0] ?? "counter";
+  return Object.entries(TYPES).find(([, names]) => names.includes(op))?.[0] ?? "counter";
 }
 
 /** Returns what a count adds to its counter. */
 export function amountOf({ op, by }: Op): number {
-  return (by as number) * (/take|dec/.test(op) ? -1 : 1);
+  return (by as number) * (LOWERING_OPS.has(op) ? -1 : 1);
 }
 
 function applyOne(now: Typed | undefined, { op, ...args }: Op, begun: Set<unknown>, place: string): Typed | undefined {
@@ -64,7 +64,7 @@ function applyOne(now: Typed | undefined, { op, ...args }: Op, begun: Set<unknow
   if (op === "enable") return { type, value: true };
   if (type !== "counter") return undefined;
   if (op === "reset") return now && !begun.has(now) ? { type, value: 0 } : undefined;
-  if (/take|give/.test(op) && !hasBounds(now)) throw refused("this counter has no bounds", "no-bounds");
+  if (BOUNDED_OPS.has(op) && !hasBounds(now)) throw refused("this counter has no bounds", "no-bounds");
   const by = amountOf({ op, ...args });
   const value = Number(now?.value ?? 0) + by;
   if (by < 0 ? value < (now?.min ?? value) : value > (now?.max ?? value))

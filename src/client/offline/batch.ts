@@ -9,14 +9,48 @@ export const ITEMS_MAX = 200;
 // Many proxies take 1 MiB, and a batch has more than its operations.
 export const CHARS_MAX = 900_000;
 
+export interface Limits {
+  /** Lowered after a refusal, until the edit that is the reason goes alone. */
+  readonly editsMax: number;
+  /** Halved when a batch was too large for the way to its node. */
+  readonly charsMax: number;
+}
+
+/** One attempt to send some edits. */
+export interface Attempt {
+  readonly node: string;
+  readonly edits: readonly Edit[];
+  readonly wire: Wire;
+  /** What was noted of earlier attempts that got no response. */
+  readonly before: Sending["sent"];
+  /** The other nodes that may have taken the edits. */
+  readonly others: readonly string[];
+  /** The age of the first attempt, if the node has to decide whether that attempt is in doubt. */
+  readonly retryAgeMs?: number | undefined;
+}
+
+/** How a refused batch becomes smaller, and what stays noted of its earlier attempts. */
+export interface Split extends Pick<Limits, "editsMax"> {
+  readonly sent: Sending["sent"];
+}
+
 export interface Wire {
-  /** True if a batch that a node may have taken can only be sent again unchanged. */
-  readonly isFixed?: boolean;
-  /** Returns the first edits that can travel together. */
-  firstBatch(edits: readonly Edit[], charsMax: number): readonly Edit[];
+  /** Stored with a batch, so that each retry has the same format. */
+  readonly isNamed: boolean;
+  /** True if later edits need a batch's response, even if the feed has confirmed the batch. */
+  readonly needsResponse: boolean;
+  /** True if a request can have `retryAgeMs`. */
+  readonly carriesAge: boolean;
+  /** Returns the first edits that can travel together.
+   *  @param wasSent a node may have taken these edits */
+  nextBatch(waiting: readonly Edit[], limits: Limits, wasSent: boolean): readonly Edit[];
+  /** Returns the first edits of a batch that may be sent although the disk couldn't note them. */
+  withoutNote(edits: readonly Edit[]): readonly Edit[];
+  /** Returns undefined if a refused batch of several edits must stay whole.
+   *  @param item the index of the refused item, if the node has named one */
+  split(attempt: Attempt, item: number | undefined): Split | undefined;
   /** May throw a StarlingError, which counts as the node's refusal.
-   *  @param isLate the queue has waited long enough for writes that nodes are missing
-   *  @param retryAgeMs the age of the first attempt, if the node has to decide whether that attempt is in doubt */
+   *  @param isLate the queue has waited long enough for writes that nodes are missing */
   requestOf(
     edits: readonly Edit[],
     isLate: boolean,

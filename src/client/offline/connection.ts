@@ -1,4 +1,5 @@
 import { isSlug, StarlingError } from "../errors.ts";
+import { withCurrentMembers } from "../legacy/problem-members.ts";
 import { type Claims, claimsOf, haveSameRights } from "../token.ts";
 import type { NamedBucket } from "../types.ts";
 import type { Device } from "./device.ts";
@@ -92,8 +93,8 @@ export class Link {
       const response = await send(node.replace(/\/$/, "") + path, init);
       const { ok, status } = response;
       if (ok && response.headers.has("starling-node")) return response;
-      const problem = (await response.json().catch(() => ({}))) as { type?: string; detail: string };
-      if (isSlug(problem.type)) throw new StarlingError(problem.type, problem.detail, status, problem);
+      const problem = withCurrentMembers((await response.json().catch(() => ({}))) as Record<string, unknown>);
+      if (isSlug(problem.type)) throw new StarlingError(problem.type, problem.detail as string, status, problem);
       const detail = `a proxy at ${node} answered ${status}`;
       // Any other error from a proxy, or the page of a captive portal, says nothing about an edit.
       throw new StarlingError("proxy", detail, status === 413 ? status : 0);

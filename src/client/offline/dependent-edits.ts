@@ -1,3 +1,4 @@
+import { COUNT_OPS, LOWERING_OPS } from "../op.ts";
 import { placeOf, undoes } from "../places.ts";
 import type { Edit, Part, Refusal } from "./device.ts";
 
@@ -34,7 +35,7 @@ export function dependentsOf(
 
 function byTheRules(earlier: Part, later: Part, { parts, saw, isAsked, taken, refusal }: Edit): unknown {
   const isInDoubt = isAsked && !taken && !refusal?.isBehind;
-  const counts = isInDoubt ? earlier.ops.filter((op) => /crement/.test(placeOf(op)[0].op)) : [];
+  const counts = isInDoubt ? earlier.ops.filter((op) => COUNT_OPS.has(placeOf(op)[0].op)) : [];
   return (
     later.onlyIf ||
     givesBack(earlier, later) ||
@@ -47,13 +48,13 @@ function byTheRules(earlier: Part, later: Part, { parts, saw, isAsked, taken, re
 
 /** To give back what was never taken would raise the stock. */
 function givesBack(earlier: Part, later: Part): boolean {
-  return hasOp(earlier, /take|dec/) && hasOp(later, /give/);
+  return namesIn(earlier).some((name) => LOWERING_OPS.has(name)) && namesIn(later).includes("giveBack");
 }
 
 /** For `again()`: a user may overrule a plain refusal of the earlier edit, except by giving back what that edit has not taken. */
 export const whileListed: Depends = (earlier, later, edit) =>
   edit.isAsked ? byTheRules(earlier, later, edit) : givesBack(earlier, later);
 
-function hasOp({ ops }: Part, name: RegExp): boolean {
-  return ops.some((op) => name.test(placeOf(op)[0].op));
+function namesIn({ ops }: Part): string[] {
+  return ops.map((op) => placeOf(op)[0].op);
 }

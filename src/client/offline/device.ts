@@ -243,6 +243,8 @@ export interface Refusal {
   readonly batch?: string;
   /** True if the edit is refused because an earlier one was. */
   readonly isBehind?: boolean;
+  /** True if `upgrade` has moved a removal of this edit, or of an earlier one. */
+  readonly isMoved?: boolean;
   /** Why the next `again()` returns the edit to the list. Empty once it has. */
   readonly warning?: string | undefined;
 }

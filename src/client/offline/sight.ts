@@ -1,4 +1,4 @@
-import { type Op, onlyRemoves } from "../op.ts";
+import { COUNTER_OPS, type Op, onlyRemoves } from "../op.ts";
 import { isObject, memberOf, type Path, placeOf, removes } from "../places.ts";
 import { plain } from "../typed-values.ts";
 import { hasBounds } from "./apply.ts";
@@ -100,7 +100,7 @@ function sawOf(store: LocalStore, part: Part, id: number): Saw {
   const { key, ops, ttl, onlyIf } = part;
   const [synced, onTop, shown] = [store.synced(key), store.onTop(key), store.items(key)];
   // A waiting edit may hide a received value. If that edit is refused, this one must still remove the value.
-  const received = ops.some((op) => !/crement|take|give/.test(placeOf(op)[0].op)) ? [...itemsOf(synced), ...shown] : [];
+  const received = ops.some((op) => !COUNTER_OPS.has(placeOf(op)[0].op)) ? [...itemsOf(synced), ...shown] : [];
   const names = ops.map((op) => namesOf([...received.filter(meets(op)), ...stocksAt(op, shown)]));
   const isNew = shown.length === 0;
   const incarnations = new Set([
@@ -127,9 +127,7 @@ function sawOf(store: LocalStore, part: Part, id: number): Saw {
 /** A sale or a delivery names its counter with bounds, so that a node which only has an older one doesn't take it. */
 function stocksAt(outer: Op, shown: readonly Item[]): Item[] {
   const [{ op }, path] = placeOf(outer);
-  return /crement|take|give/.test(op)
-    ? shown.filter((item) => hasBounds(item.typed) && `${item.path}` === `${path}`)
-    : [];
+  return COUNTER_OPS.has(op) ? shown.filter((item) => hasBounds(item.typed) && `${item.path}` === `${path}`) : [];
 }
 
 /** The names that an operation needs. `Saw.own` covers own values, but not the amount in an own counter with bounds. */

@@ -1,7 +1,7 @@
 // Rewrites the edits that an older version of the application has left.
 
 import { toJson } from "../json.ts";
-import { type Op, onlyRemoves } from "../op.ts";
+import { COUNTER_OPS, type Op, onlyRemoves } from "../op.ts";
 import { checkNames } from "../options.ts";
 import { areAlong } from "../places.ts";
 import { joined } from "./batch.ts";
@@ -9,15 +9,13 @@ import { checkParts } from "./checks.ts";
 import type { Edit, Part, Refusal, Saw } from "./device.ts";
 import type { Journal } from "./edit-index.ts";
 import { collides, type Origins } from "./legacy/collisions.ts";
+import { wasMovedByUpgrade } from "./legacy/stored-refusals.ts";
 import type { OfflineOptions } from "./types.ts";
 
 /** At another place, a removal would succeed and do nothing, and a value could replace one that its author meant to keep. */
-const MOVED = {
-  slug: "seen-lost",
-  detail: "upgrade has moved this or an earlier edit",
-};
+const MOVED: Refusal = { slug: "seen-lost", detail: "upgrade has moved this or an earlier edit", isMoved: true };
 
-const OLD_TAB = { ...MOVED, detail: "an older tab has sent an earlier edit without upgrade" };
+const OLD_TAB: Refusal = { slug: "seen-lost", detail: "an older tab has sent an earlier edit without upgrade" };
 
 /** Returns the edit as this version would have made it, or else with a refusal. Its name stays, so that a mark still finds it. */
 export function upgraded(edit: Edit, { version = 0, upgrade, prefix }: OfflineOptions): Edit {
@@ -35,7 +33,7 @@ export function upgraded(edit: Edit, { version = 0, upgrade, prefix }: OfflineOp
     const before = removalsOf(edit.parts);
     const isMoved = before.length > 0 && removalsOf(parts).some((place) => !before.includes(place));
     // These refusals say that the edit may have been applied, or have it act on what shows anyway.
-    const isDecided = /unknown|restored/.test(refusal?.slug ?? "");
+    const isDecided = refusal?.slug === "outcome-unknown" || refusal?.slug === "restored";
     return {
       ...edit,
       parts,
@@ -98,8 +96,8 @@ function missesOlder(edit: Edit, queue: readonly Edit[], { version = 0 }: Offlin
 }
 
 /** Such a refusal may have come about when the local store was opened, before the application could listen for it. */
-export function isOfUpgrade({ slug, detail }: Refusal): boolean {
-  return slug === "upgrade-failed" || detail === MOVED.detail;
+export function isOfUpgrade(refusal: Refusal): boolean {
+  return refusal.slug === "upgrade-failed" || (refusal.isMoved ?? wasMovedByUpgrade(refusal));
 }
 
 /** The operations of these parts that remove values without leaving a new one, which would show as a conflict. */
@@ -108,12 +106,21 @@ function removalsOf(parts: readonly Part[]): string[] {
 }
 
 /** Each operation, and the member that it needs. A count needs its amount, because a node would count 1. */
-const OPERATIONS =
-  /^(?:(?:update|removeField) field|assign value|attach upload|(?:add|remove) elements|(?:..crement|take|giveBack) by|(?:bound|enable|clear|disable|reset|delete) op)$/;
+const NEEDED_MEMBERS: ReadonlyMap<string, string> = new Map([
+  ["update", "field"],
+  ["removeField", "field"],
+  ["assign", "value"],
+  ["attach", "upload"],
+  ["add", "elements"],
+  ["remove", "elements"],
+  ...[...COUNTER_OPS].map((op) => [op, "by"] as const),
+  ...["bound", "enable", "clear", "disable", "reset", "delete"].map((op) => [op, "op"] as const),
+]);
 
 /** The edit is rewritten on the disk, so what nodes would refuse as malformed must not replace it. An update names one place. */
 function isSound(one: Op): boolean {
   const { op, ops, by } = one;
-  if ((by as number) % 1 || !Object.keys(one).some((name) => OPERATIONS.test(`${op} ${name}`))) return false;
+  const needed = NEEDED_MEMBERS.get(op);
+  if (!needed || !(needed in one) || (by as number) % 1) return false;
   return op !== "update" || ((ops as Op[]).length === 1 && (ops as Op[]).every(isSound));
 }

@@ -1,4 +1,4 @@
-import type { Op } from "../op.ts";
+import { COUNT_OPS, COUNTER_OPS, DROPPING_OPS, type Op } from "../op.ts";
 import { isInside, type Path, placeOf } from "../places.ts";
 import type { Typed } from "../typed-values.ts";
 import { amountOf, hasBounds, typed, typeOfOp } from "./apply.ts";
@@ -68,8 +68,8 @@ function amountIn(name: string): number {
 /** Returns a test for the values that an operation removes or replaces if its author saw them. */
 export function meets(outer: Op): (item: Pick<Item, "path" | "typed" | "element">) => boolean {
   const [{ op, elements }, path] = placeOf(outer);
-  if (/crement|take|give|bound/.test(op)) return () => false;
-  if (/delete|Field/.test(op) || (op === "assign" && path.length === 0)) return (item) => isInside(item.path, path);
+  if (COUNTER_OPS.has(op) || op === "bound") return () => false;
+  if (DROPPING_OPS.has(op) || (op === "assign" && path.length === 0)) return (item) => isInside(item.path, path);
   const [type, wanted] = [typeOfOp(op), elements && new Set((elements as unknown[]).map((one) => JSON.stringify(one)))];
   return (item) =>
     item.path.length === path.length &&
@@ -78,10 +78,12 @@ export function meets(outer: Op): (item: Pick<Item, "path" | "typed" | "element"
     (!wanted || (wanted as Set<unknown>).has(item.element));
 }
 
+const REMOVING_COUNTS: ReadonlySet<string> = new Set([...DROPPING_OPS, "reset"]);
+
 /** Returns the ranges of the counts of own edits that an operation removes.
  *  @param work all edits of the record */
 export function ownCounts({ saw }: Pending, op: Op, work: readonly Pending[]): string[] {
-  if (!/delete|Field|reset/.test(placeOf(op)[0].op)) return [];
+  if (!REMOVING_COUNTS.has(placeOf(op)[0].op)) return [];
   const isMet = meets(op);
   const counts = work.flatMap(({ edit, counts }) => (sawEdit(saw, edit.id) ? counts : []));
   return joinedRanges(counts.flatMap(([path, name]) => (isMet({ path, typed: COUNTER }) ? name : [])));
@@ -177,7 +179,7 @@ function withAdded(items: readonly Item[], { edit, ops, saw, counts }: Pending, 
     return items.map((item) => (item === stock ? { ...stock, names, typed: { ...stock.typed, value } } : item));
   }
   const ranges = counts.flatMap(([counter, name]) => (isHere(counter) ? name : []));
-  return /crement/.test(op) ? add([{ type, value: amountOf(leaf) }], `${id}#`, ...ranges) : items;
+  return COUNT_OPS.has(op) ? add([{ type, value: amountOf(leaf) }], `${id}#`, ...ranges) : items;
 }
 
 /** The members of the register that an operation assigns. */

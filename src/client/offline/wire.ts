@@ -1,4 +1,4 @@
-import { onlyRemoves } from "../op.ts";
+import { COUNT_OPS, onlyRemoves } from "../op.ts";
 import { placeOf } from "../places.ts";
 import { assignedBy, sentMsOf } from "./ages.ts";
 import { ITEMS_MAX, itemOf, type Wire } from "./batch.ts";
@@ -14,7 +14,16 @@ import { meets, ownCounts, withPart } from "./values.ts";
 
 export function namedWire(store: LocalStore, bucket: string): Wire {
   return {
-    firstBatch,
+    isNamed: true,
+    needsResponse: false,
+    carriesAge: true,
+    nextBatch: (waiting, { editsMax, charsMax }) => firstBatch(waiting.slice(0, editsMax), charsMax),
+    withoutNote: (edits) => edits,
+    split({ edits, before }, item) {
+      // The edits before the refused one go first, and then that edit goes alone.
+      const editOfItem = edits.flatMap(({ parts }, at) => parts.map(() => at));
+      return { editsMax: Math.max(1, editOfItem[item ?? -1] ?? edits.length >> 1), sent: before };
+    },
     requestOf(edits, isLate, retryAgeMs) {
       const { device, inDoubt } = store.sending;
       const items = edits.flatMap(partsOf).map((part) => ({ ...itemOf(bucket, part), ...editMembersOf(store, part) }));
@@ -34,7 +43,7 @@ function firstBatch(edits: readonly Edit[], charsMax: number): readonly Edit[] {
   const end = edits.findIndex(({ id, parts, saw, seen, files }, at) => {
     // A removal of earlier counts needs their ranges, which the node gives when it takes them.
     const needsRanges = parts.some(({ key, ops, ttl }) => counted.has(key) && (ttl || ops.some(onlyRemoves)));
-    for (const { key, ops } of parts) if (ops.some((op) => /crement/.test(placeOf(op)[0].op))) counted.add(key);
+    for (const { key, ops } of parts) if (ops.some((op) => COUNT_OPS.has(placeOf(op)[0].op))) counted.add(key);
     items += parts.length;
     chars += JSON.stringify([parts, saw]).length;
     // An edit with files goes alone: earlier edits don't wait for its upload, and a refused upload concerns no other edit.

@@ -1,4 +1,5 @@
 import { InputError } from "../../core/kernel/assert.ts";
+import { ProblemError } from "../../core/kernel/problem-error.ts";
 import type { AgreedTable, Column } from "../../core/metadata/tables.ts";
 import type { StalenessBound } from "../../replica/api.ts";
 import type { Reads } from "./row-security.ts";
@@ -92,10 +93,10 @@ export interface TableStatus extends AgreedTable, TableState {
 }
 
 /** A statement needs a table that one node can't read: the node doesn't keep the table, or the table isn't ready there. */
-export class TableMissing extends InputError {
+export class TableMissing extends ProblemError {
   readonly table: string;
   constructor(slug: string, message: string, table: string) {
-    super(slug, message);
+    super(slug, message, { members: slug === "bad-sql" ? { because: "unknown-table" } : {} });
     this.table = table;
   }
 }

@@ -40,11 +40,13 @@ export function explainRefusal(
     : " until it has reached a majority of the nodes with the new counter";
   // A node has one share for each run that counted while an owner was down.
   const amounts = new Map<string, { readonly holder: string; readonly why: string; readonly amount: bigint }>();
+  let waitsForReplication = false;
   for (const share of held) {
     const unopened = share.unopened?.[side] ?? 0n;
     const waits = sumOf(share.waiting, side) + unopened;
     const amount = isOwn(share) ? waits : (share[side] ?? 1n);
     if (amount <= 0n) continue;
+    waitsForReplication ||= waits > 0n && share.run !== NOBODY;
     const [holder, why] =
       share.run === NOBODY
         ? ["nobody", " (it may have been sold already)"]
@@ -55,7 +57,8 @@ export function explainRefusal(
     amounts.set(holder + why, { holder, why, amount: amount + (amounts.get(holder + why)?.amount ?? 0n) });
   }
   const names = [...amounts.values()].map(({ holder, why, amount }) => `${holder} ${amount}${why}`);
-  return names.length === 0 ? result : new OutOfBounds(result, `; the rest is held by ${names.join(", ")}`);
+  if (names.length === 0) return result;
+  return new OutOfBounds(result, `; the rest is held by ${names.join(", ")}`, waitsForReplication);
 }
 
 export function waitingIn(held: readonly Held[], side: Side): GivenSince[] {

@@ -264,6 +264,7 @@ describe("a statement that is sent on", () => {
       await expect(kit.watch("ap1", "SELECT * FROM walled")).rejects.toThrow("lives-elsewhere");
       expect(await kit.ask("ap1", "SELECT * FROM one JOIN nothing")).toMatchObject({
         detail: "no such table: nothing",
+        because: "unknown-table",
       });
     }));
 
@@ -296,6 +297,7 @@ describe("a statement that is sent on", () => {
         expect(await kit.ask("us1", "SELECT * FROM secret", reader)).toEqual({ s: 1 });
         expect(await kit.ask("us1", "SELECT * FROM secret JOIN t", reader)).toMatchObject({
           detail: "no such table: t",
+          because: "unknown-table",
         });
       },
       { secured: true },

@@ -37,9 +37,10 @@ describe("what two nodes took for one request of a counter with bounds", () => {
         expect((await ops(c, node, "tickets", [{ op: "increment", by: 50 }], "", named)).status).toBe(200);
       expect([await get(c, "eu", "tickets"), await get(c, "us", "tickets")]).toEqual([50, 50]);
       for (const node of ["eu", "us"]) sold += await sellOut(c, node, "tickets");
-      expect(await said(await ops(c, "us", "tickets", [{ op: "decrement" }]))).toMatch(
-        /the rest is held by us 50 until all nodes have heard of it/,
-      );
+      expect(JSON.parse(await (await ops(c, "us", "tickets", [{ op: "decrement" }])).text())).toMatchObject({
+        detail: expect.stringContaining("the rest is held by us 50 until all nodes have heard of it"),
+        waitsForReplication: true,
+      });
     });
     await cluster.kernel.run(async () => {
       expect([sold, ...(await everywhere(cluster, "tickets"))]).toEqual([0, 50, 50, 50]);

@@ -2,9 +2,9 @@ import type { Invitations } from "../../../cluster/bootstrap/invitations.ts";
 import type { BootstrapRequest, BootstrapResponse } from "../../../cluster/bootstrap/messages.ts";
 import { REQUEST_BYTES_MAX } from "../../../cluster/bootstrap/shared-secret.ts";
 import { InputError } from "../../../core/kernel/assert.ts";
-import { ProblemError } from "../../../core/kernel/problem-error.ts";
 import { readBody } from "../../listener/body.ts";
 import type { HttpRequest } from "../../listener/request.ts";
+import { unknownRoute } from "../unknown-route.ts";
 
 const SMALL = { bytes: REQUEST_BYTES_MAX, slug: "body-too-large", setting: "of this call" } as const;
 
@@ -21,7 +21,7 @@ export async function answerInvited(
   if (encrypted) return new Uint8Array(encrypted);
   call.connection?.drop();
   // Only a client behind a proxy sees this error. It is the same as for an unknown path.
-  throw new ProblemError("not-found", "there is no such call: see /openapi.json");
+  throw unknownRoute();
 }
 
 async function readRequest(call: HttpRequest): Promise<Uint8Array | null> {

@@ -2,7 +2,17 @@ import { StarlingError } from "../../errors.ts";
 import { onlyRemoves } from "../../op.ts";
 import { type Path, removes } from "../../places.ts";
 import { type Assigned, assignedBy, sentMsOf } from "../ages.ts";
-import { type Ending, ITEMS_MAX, itemOf, joined, nameOf, type Wire } from "../batch.ts";
+import {
+  type Attempt,
+  type Ending,
+  ITEMS_MAX,
+  itemOf,
+  joined,
+  type Limits,
+  nameOf,
+  type Split,
+  type Wire,
+} from "../batch.ts";
 import { dependentsOf } from "../dependent-edits.ts";
 import type { Edit, Sending } from "../device.ts";
 import type { LocalStore } from "../local-store.ts";
@@ -27,7 +37,10 @@ interface Answer {
 }
 
 export class LegacyWire implements Wire {
-  readonly isFixed = true;
+  readonly isNamed = false;
+  /** The response has the contexts of the batch's values. */
+  readonly needsResponse = true;
+  readonly carriesAge = false;
   readonly #copy: LocalStore;
   readonly #bucket: string;
   readonly #isNodeOld: () => boolean;
@@ -43,7 +56,9 @@ export class LegacyWire implements Wire {
     this.#isNodeOld = isNodeOld;
   }
 
-  firstBatch(edits: readonly Edit[], charsMax: number): readonly Edit[] {
+  nextBatch(waiting: readonly Edit[], { editsMax, charsMax }: Limits, wasSent: boolean): readonly Edit[] {
+    if (wasSent) return waiting;
+    const edits = waiting.slice(0, editsMax);
     const { place, lastInherited } = this.#copy;
     // Edits with names and edits without never share a batch, unless the cluster takes no names.
     const firstNamed = edits.findIndex(({ id }) => id && !edits[0]?.id && place.home);
@@ -52,6 +67,15 @@ export class LegacyWire implements Wire {
       Math.min(charsMax, CHARS_MAX),
       lastInherited,
     );
+  }
+
+  /** Only a single edit has the same batch in every tab. */
+  withoutNote(edits: readonly Edit[]): readonly Edit[] {
+    return edits.slice(0, 1);
+  }
+
+  split({ edits, others }: Attempt): Split | undefined {
+    return others.length > 0 ? undefined : { editsMax: edits.length >> 1, sent: undefined };
   }
 
   /** Throws a refusal that a node of an earlier release would owe: it takes a removal that can have no effect. */

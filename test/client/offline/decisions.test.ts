@@ -1,0 +1,225 @@
+import { expect, test } from "vitest";
+import { StarlingError } from "../../../src/client/errors.ts";
+import type { Attempt, Wire } from "../../../src/client/offline/batch.ts";
+import {
+  afterError,
+  afterNoResponse,
+  afterSuccess,
+  awaitConfirmation,
+  beforeRequest,
+  type Memory,
+  NEW_MEMORY,
+  type QueueState,
+  whenEmpty,
+} from "../../../src/client/offline/decisions.ts";
+import type { Edit, Sending } from "../../../src/client/offline/device.ts";
+import { LegacyWire } from "../../../src/client/offline/legacy/wire.ts";
+import type { LocalStore } from "../../../src/client/offline/local-store.ts";
+import { namedWire } from "../../../src/client/offline/wire.ts";
+
+// The sender's decisions, as tables. The device is connected to eu, and its queue has the edits 1 to 4.
+
+const NOW_MS = 1_000_000_000;
+const [ALMOST_30_S_AGO, OVER_30_S_AGO, DAY_MS] = [NOW_MS - 29_999, NOW_MS - 30_000, 86_400_000];
+const NAMED = namedWire({} as LocalStore, "shop");
+const LEGACY = new LegacyWire({ place: {} } as LocalStore, "shop", () => false);
+
+function edit(n: number, value: unknown = n): Edit {
+  const parts = [{ key: `note/${n}`, ops: [{ op: "assign", value }] }];
+  return { n, id: n, name: `edit-${n}`, parts, seen: "token", counted: 0, atMs: 0 };
+}
+const FOUR = [1, 2, 3, 4].map((n) => edit(n));
+const WITH_FILE = [{ ...edit(1), files: {} }];
+const LARGE = [edit(1, "x".repeat(30_000)), edit(2, "x".repeat(30_000))];
+/** Their values have 60,000 characters. */
+const HALF_OF_LARGE = expect.closeTo(30_000, -3);
+
+const sentTo = (...nodes: string[]) => ({ to: 4, atMs: NOW_MS, nodes });
+const longAgoTo = (...nodes: string[]) => ({ ...sentTo(...nodes), atMs: NOW_MS - DAY_MS });
+
+interface Given extends Partial<Memory>, Partial<Pick<Sending, "sent" | "taken" | "answered">> {
+  readonly counted?: number;
+  readonly needsAnswer?: boolean;
+  readonly edits?: readonly Edit[];
+  readonly wire?: Wire;
+  readonly retryAgeMs?: number;
+}
+
+function stateOf({ sent, taken, answered = 0, counted = 0, needsAnswer, ...memory }: Given): QueueState {
+  return {
+    sending: { device: "phone", answered, sent, taken },
+    place: { counted, needsAnswer },
+    lastQueued: 4,
+    memory: { ...NEW_MEMORY, ...memory },
+    nowMs: NOW_MS,
+  };
+}
+
+function attemptOf({ edits = [edit(1)], wire = NAMED, sent, retryAgeMs }: Given): Attempt {
+  const others = sent?.nodes.filter((node) => node !== "eu") ?? [];
+  return { node: "eu", edits, wire, before: sent, others, retryAgeMs };
+}
+
+const error = (status: number, slug: string, members = {}): StarlingError =>
+  new StarlingError(slug, "the reason", status, members);
+
+const EARLIER = { device: "phone", answered: 0 };
+const NOT_SENT = { sent: undefined };
+
+test.each<[string, Given, object | undefined]>([
+  ["no batch was taken", {}, undefined],
+  ["the feed has confirmed the batch", { taken: EARLIER, answered: 1, counted: 1 }, undefined],
+  ["the feed hasn't", { taken: EARLIER, answered: 1 }, { action: "pause", memory: { takenSinceMs: NOW_MS } }],
+  [
+    "it hasn't for almost 30 s",
+    { taken: EARLIER, answered: 1, takenSinceMs: ALMOST_30_S_AGO },
+    { action: "pause", memory: { takenSinceMs: ALMOST_30_S_AGO } },
+  ],
+  [
+    "it hasn't for 30 s",
+    { taken: EARLIER, answered: 1, takenSinceMs: OVER_30_S_AGO },
+    { action: "roll-back", sending: EARLIER },
+  ],
+])("between two batches: %s", (_, given, decision) => {
+  expect(awaitConfirmation(stateOf(given))).toEqual(decision);
+});
+
+test("an empty queue pauses, once it has ended a batch whose edits are gone", () => {
+  expect([whenEmpty(stateOf({})), whenEmpty(stateOf({ sent: sentTo("eu") }))]).toEqual([
+    { action: "pause" },
+    { action: "continue", note: { sent: undefined, answered: 4 } },
+  ]);
+});
+
+const sends = (edits: readonly Edit[], retryAgeMs?: number) => ({ action: "send", attempt: { edits, retryAgeMs } });
+const ASKS_US = { action: "next-node", note: { sent: { nodes: ["us"] } }, memory: { doubtSinceMs: NOW_MS } };
+
+test.each<[string, Given, object]>([
+  ["new edits go together", {}, sends(FOUR)],
+  ["a limit cuts the batch", { editsMax: 2 }, sends(FOUR.slice(0, 2))],
+  ["a retry may be smaller", { sent: sentTo("us"), editsMax: 2 }, sends(FOUR.slice(0, 2))],
+  ["a retry without names may not", { sent: sentTo("us"), editsMax: 2, wire: LEGACY }, sends(FOUR)],
+  ["the feed has confirmed the batch", { sent: sentTo("eu"), counted: 4 }, { action: "confirmed" }],
+  ["but not its write level", { sent: sentTo("eu"), counted: 4, needsAnswer: true }, sends(FOUR)],
+  ["or not its contexts", { sent: sentTo("eu"), counted: 4, wire: LEGACY }, sends(FOUR)],
+  ["which no node has after a day", { sent: longAgoTo("eu"), counted: 4, wire: LEGACY }, { action: "confirmed" }],
+  ["an old retry says its age", { sent: longAgoTo("us") }, sends(FOUR, DAY_MS)],
+  ["or else goes to its first node", { sent: longAgoTo("eu", "us"), refusesAge: true }, ASKS_US],
+  ["as it does without names", { sent: longAgoTo("us"), wire: LEGACY }, ASKS_US],
+  ["for 30 s", { sent: longAgoTo("us"), wire: LEGACY, doubtSinceMs: OVER_30_S_AGO }, { action: "give-up" }],
+  ["a file goes before its edit", { edits: WITH_FILE }, { action: "upload" }],
+  ["once", { edits: WITH_FILE, uploaded: "euedit-1" }, sends(WITH_FILE)],
+  ["for each node", { edits: WITH_FILE, uploaded: "usedit-1" }, { action: "upload" }],
+  ["a retry needs no upload", { edits: WITH_FILE, sent: sentTo("us") }, sends(WITH_FILE)],
+  ["unless parts are missing", { edits: WITH_FILE, sent: sentTo("us"), timesIncomplete: 1 }, { action: "upload" }],
+])("before a request: %s", (_, given, decision) => {
+  expect(beforeRequest(stateOf(given), "eu", given.wire ?? NAMED, given.edits ?? FOUR)).toMatchObject(decision);
+});
+
+test.each<[string, Given, object, Partial<Memory>]>([
+  ["batches grow again", { editsMax: 2 }, {}, { editsMax: 4 }],
+  ["up to a limit", {}, {}, { editsMax: 1_024 }],
+  ["a short wait is over", { missingSinceMs: ALMOST_30_S_AGO }, {}, { missingSinceMs: undefined }],
+  ["unless the node is still behind", { missingSinceMs: 1, edits: FOUR }, { late: true }, { missingSinceMs: 1 }],
+  ["edits that have waited together don't wait again", { missingSinceMs: 1 }, {}, { missingSinceMs: 1 }],
+  ["but a new edit will", { missingSinceMs: 1, edits: FOUR }, {}, { missingSinceMs: undefined }],
+])("after a success: %s", (_, given, response, memory) => {
+  expect(afterSuccess(stateOf(given), attemptOf(given), response)).toMatchObject({ action: "taken", memory });
+});
+
+test.each<[string, Given, object]>([
+  ["a small batch stays", { sent: sentTo("eu") }, {}],
+  ["a large batch stays the first time", { edits: LARGE }, {}],
+  ["and is halved the second time", { edits: LARGE, sent: sentTo("eu") }, { charsMax: HALF_OF_LARGE }],
+])("without a response: %s", (_, given, memory) => {
+  expect(afterNoResponse(attemptOf(given), "broken")).toEqual({ action: "next-node", error: "broken", memory });
+});
+
+const INVALID = error(422, "invalid-record", { item: 0, field: "note" });
+const REFUSES = { action: "refuse", refusal: { slug: "invalid-record", detail: "the reason", key: "note/1" } };
+const INCOMPLETE = error(409, "upload-incomplete");
+const WAITS = error(409, "out-of-bounds", { item: 0, waitsForReplication: true });
+
+test.each([
+  [0, "proxy"],
+  [408, "timeout"],
+  [409, "in-progress"],
+  [409, "level-not-final"],
+  [421, "lives-elsewhere"],
+  [429, "too-many-requests"],
+  [503, "overloaded"],
+  [504, "outcome-unknown"],
+])("%i %s leads to the next node, and the attempt stays noted", (status, slug) => {
+  const failure = error(status, slug);
+  expect(afterError(stateOf({}), attemptOf({}), failure)).toEqual({ action: "next-node", error: failure });
+});
+
+test.each<[string, Given, StarlingError, object]>([
+  ["a first attempt with a bad token is forgotten", {}, error(401, "unauthorized"), { note: NOT_SENT }],
+  ["a retry is not", { sent: sentTo("us") }, error(401, "unauthorized"), { action: "next-node", note: undefined }],
+  [
+    "another node may have what the author saw",
+    {},
+    error(504, "session-not-met"),
+    { action: "next-node", note: NOT_SENT, memory: { missingSinceMs: NOW_MS } },
+  ],
+  [
+    "the node can't decide about an old retry",
+    { sent: longAgoTo("us"), retryAgeMs: DAY_MS },
+    error(504, "outcome-unknown", { unheard: ["us"] }),
+    ASKS_US,
+  ],
+  [
+    "the node doesn't know retryAgeMs",
+    { sent: longAgoTo("us"), retryAgeMs: DAY_MS },
+    error(400, "bad-item", { because: "unknown-retry-age" }),
+    { action: "continue", note: { sent: longAgoTo("us") }, memory: { refusesAge: true } },
+  ],
+  ["a refused edit is listed", {}, INVALID, REFUSES],
+  ["also for a quota", {}, error(507, "quota-exceeded"), { action: "refuse" }],
+  ["also after an attempt at the same node", { sent: sentTo("eu") }, INVALID, REFUSES],
+  ["but not if the feed has confirmed it", { sent: sentTo("us"), counted: 1 }, INVALID, { action: "confirmed" }],
+  ["or if another node may have it", { sent: sentTo("us") }, INVALID, ASKS_US],
+  ["which gets 30 s", { sent: sentTo("us"), doubtSinceMs: OVER_30_S_AGO }, INVALID, { action: "give-up" }],
+  [
+    "or if an unreachable holder may have it",
+    { sent: sentTo("eu") },
+    error(409, "out-of-bounds", { holdersAway: true }),
+    { action: "next-node", note: { sent: { nodes: ["eu"] } } },
+  ],
+  [
+    "the edits before a refused one go first",
+    { edits: FOUR, sent: sentTo("us") },
+    error(403, "forbidden", { item: 3 }),
+    { action: "continue", note: { sent: sentTo("us") }, memory: { editsMax: 3 } },
+  ],
+  ["a refused first edit goes alone", { edits: FOUR }, INVALID, { action: "continue", memory: { editsMax: 1 } }],
+  [
+    "a batch that is too large is halved",
+    { edits: LARGE },
+    error(413, "proxy"),
+    { memory: { charsMax: HALF_OF_LARGE } },
+  ],
+  [
+    "a batch without names is halved",
+    { edits: FOUR, wire: LEGACY, sent: sentTo("eu") },
+    INVALID,
+    { action: "continue", note: NOT_SENT, memory: { editsMax: 2 } },
+  ],
+  ["unless another node may have it", { edits: FOUR, wire: LEGACY, sent: sentTo("us") }, INVALID, ASKS_US],
+  [
+    "missing parts are uploaded again",
+    { edits: WITH_FILE, timesIncomplete: 2 },
+    INCOMPLETE,
+    { action: "continue", note: NOT_SENT, memory: { uploaded: "", timesIncomplete: 3 } },
+  ],
+  ["three times", { edits: WITH_FILE, timesIncomplete: 3 }, INCOMPLETE, { action: "refuse" }],
+  ["an amount that is being replicated is awaited", {}, WAITS, { action: "next-node", note: NOT_SENT }],
+  ["another amount is not", {}, error(409, "out-of-bounds", { waitsForReplication: false }), { action: "refuse" }],
+])("after an error: %s", (_, given, failure, decision) => {
+  expect(afterError(stateOf(given), attemptOf(given), failure)).toMatchObject(decision);
+});
+
+test("an error that no retry helps is a refusal, whatever its status", () => {
+  expect(afterError(stateOf({}), attemptOf({}), error(0, "file-unreadable"), true).action).toBe("refuse");
+});
