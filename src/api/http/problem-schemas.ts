@@ -20,6 +20,10 @@ export const problem = z
       description:
         "Narrows the type: `unknown-route` for `not-found`, `unknown-table` for `bad-sql`, and `has-bounds` for `wrong-type`.",
     }),
+    missesEdits: z.boolean().optional().openapi({
+      description:
+        "For a device's edits: true if the node is missing earlier edits of the device, so that another node may accept the batch.",
+    }),
     waitsForReplication: z.boolean().optional().openapi({
       description:
         "For `out-of-bounds`: true if a part of the counter can't be used until other nodes have received it, so that a later retry may succeed.",

@@ -1,6 +1,6 @@
 import type { StarlingError } from "../errors.ts";
 import type { Op } from "../op.ts";
-import type { Edit, Part, Sending } from "./device.ts";
+import type { Edit, Part, Place, Sending } from "./device.ts";
 
 // What the sender needs to know about the format of batches. There are two formats: wire.ts, and legacy/wire.ts for edits without names.
 
@@ -25,6 +25,8 @@ export interface Attempt {
   readonly before: Sending["sent"];
   /** The other nodes that may have taken the edits. */
   readonly others: readonly string[];
+  /** What the node had of the device's edits when the attempt began. */
+  readonly marks: Place["marks"];
   /** The age of the first attempt, if the node has to decide whether that attempt is in doubt. */
   readonly retryAgeMs?: number | undefined;
 }

@@ -10,20 +10,28 @@ import type { Edit, Place, Refusal, Sending } from "./device.ts";
 const RECEIPT_MS = 20 * 3_600_000;
 // How long the queue waits for an unreachable node, while other nodes respond.
 const WAIT_MAX_MS = 30_000;
+// A shorter wait for the feed is normal, and isn't reported.
+const CONFIRM_MS = 5_000;
 const EDITS_MAX = 1_024;
 // A smaller batch that breaks off doesn't do so for its size.
 const CHARS_MIN = 50_000;
 /** Client errors that say nothing about an edit. */
 const PASSING_STATUSES = [408, 421, 429];
 const PASSING_SLUGS = ["in-progress", "level-not-final"];
+/** Refusals that depend on the records that the node has: by rights, by a record's state or bounds, or by a schema. */
+const DATA_STATUSES = [403, 409, 412, 422];
 
+const NOT_HERE: Refusal = {
+  slug: "seen-not-here",
+  detail: "this node is missing an earlier edit of this device, and the node that has it is unreachable",
+};
 export const UNKNOWN: Refusal = { slug: "outcome-unknown", detail: "a node may have taken this edit" };
 
 /** What the sender has learned in this tab. It isn't stored. */
 export interface Memory extends Limits {
   /** True if a node of an earlier release has refused `retryAgeMs` since the latest feed began. */
   readonly refusesAge: boolean;
-  /** Since when nodes are missing writes that the device saw. */
+  /** Since when nodes are missing writes that the device saw, or made. */
   readonly missingSinceMs?: number | undefined;
   /** Since when only an unreachable node knows whether a batch was applied. */
   readonly doubtSinceMs?: number | undefined;
@@ -45,7 +53,7 @@ export const NEW_MEMORY: Memory = {
 
 export interface QueueState {
   readonly sending: Sending;
-  readonly place: Pick<Place, "counted" | "needsAnswer">;
+  readonly place: Pick<Place, "counted" | "needsAnswer" | "marks">;
   /** The number of the queue's last edit. */
   readonly lastQueued: number;
   readonly memory: Memory;
@@ -56,11 +64,10 @@ export interface QueueState {
 export type Decision = {
   readonly memory?: Partial<Memory>;
   readonly note?: Partial<Sending> | undefined;
-} & /** Decide again at once. */
-(
+} /** Decide again at once. */ & (
   | { readonly action: "continue" }
-  /** Stay at this node, and decide again after a pause. */
-  | { readonly action: "pause" }
+  /** Stay at this node, and decide again after a pause. `why` is shown to the user. */
+  | { readonly action: "pause"; readonly why?: string | undefined }
   /** End the connection, and try the next node. */
   | { readonly action: "next-node"; readonly error: unknown }
   /** Return to an earlier state, and so send the last batch again. */
@@ -85,7 +92,9 @@ export function awaitConfirmation({ sending, place, memory, nowMs }: QueueState)
   const { taken, answered, clock } = sending;
   if (!taken || answered <= place.counted) return undefined;
   if (isOver(memory.takenSinceMs, nowMs)) return { action: "roll-back", sending: { ...taken, clock } };
-  return { action: "pause", memory: { takenSinceMs: memory.takenSinceMs ?? nowMs } };
+  const { takenSinceMs = nowMs } = memory;
+  const why = nowMs - takenSinceMs >= CONFIRM_MS ? "this node lacks an earlier edit" : undefined;
+  return { action: "pause", why, memory: { takenSinceMs } };
 }
 
 export function whenEmpty({ sending: { sent } }: QueueState): Decision {
@@ -104,7 +113,7 @@ export function beforeRequest(
   const before = sending.sent;
   const edits = wire.nextBatch(waiting, memory, before !== undefined);
   const others = before?.nodes.filter((other) => other !== node) ?? [];
-  const attempt = { node, edits, wire, before, others };
+  const attempt = { node, edits, wire, before, others, marks: place.marks };
   const ageMs = before ? Math.round(Math.abs(nowMs - before.atMs)) : 0;
   const isOld = ageMs > RECEIPT_MS;
   // Only a response says whether a write level was met.
@@ -146,9 +155,17 @@ export function afterNoResponse({ edits, before }: Attempt, error: unknown): Dec
   return { action: "next-node", error, memory: mayBeTooLarge ? { charsMax: charsOf(edits) >> 1 } : {} };
 }
 
-/** A node or a proxy has responded with an error, to the batch or to one of its uploads.
- *  @param isFinal no retry helps, whatever the status says */
-export function afterError(state: QueueState, attempt: Attempt, error: StarlingError, isFinal = false): Decision {
+export interface Failure {
+  readonly error: StarlingError;
+  /** True if no retry helps, whatever the status says. */
+  readonly isFinal?: boolean;
+  /** The records of the device's confirmed edits that the node was missing when the attempt began. */
+  readonly missingKeys: ReadonlySet<string>;
+}
+
+/** A node or a proxy has responded with an error, to the batch or to one of its uploads. */
+export function afterError(state: QueueState, attempt: Attempt, failure: Failure): Decision {
+  const { error, isFinal } = failure;
   const { node, before, others, retryAgeMs } = attempt;
   const { slug, status, problem } = error;
   if (before && problem.unheard) return inDoubt(state, { ...attempt, others: before.nodes });
@@ -160,11 +177,8 @@ export function afterError(state: QueueState, attempt: Attempt, error: StarlingE
   if (status === 401) return { action: "next-node", error, note };
   if (!isFinal && mayPass(error)) return { action: "next-node", error };
   // In a home, this node may have passed an earlier attempt to a holder that is unreachable now.
-  return afterRefusal(
-    state,
-    before && problem.holdersAway ? { ...attempt, others: [...others, node] } : attempt,
-    error,
-  );
+  const inQuestion = before && problem.holdersAway ? [...others, node] : others;
+  return afterRefusal(state, { ...attempt, others: inQuestion }, failure);
 }
 
 function mayPass({ slug, status }: StarlingError): boolean {
@@ -173,10 +187,9 @@ function mayPass({ slug, status }: StarlingError): boolean {
 }
 
 /** The node has not applied the batch, and would refuse it again. */
-function afterRefusal(state: QueueState, attempt: Attempt, error: StarlingError): Decision {
+function afterRefusal(state: QueueState, attempt: Attempt, failure: Failure): Decision {
   const { edits, wire, before, others } = attempt;
-  const { slug, status, message: detail, problem } = error;
-  const item = problem.item as number | undefined;
+  const { slug, status, problem } = failure.error;
   const { timesIncomplete } = state.memory;
   if (isConfirmed(state, edits)) return { action: "confirmed", attempt };
   // The parts have expired, or went to another node.
@@ -184,7 +197,7 @@ function afterRefusal(state: QueueState, attempt: Attempt, error: StarlingError)
     const sent = before && others.length > 0 ? { ...before, nodes: others } : undefined;
     return { action: "continue", note: { sent }, memory: { uploaded: "", timesIncomplete: timesIncomplete + 1 } };
   }
-  const smaller = edits.length > 1 && wire.split(attempt, item);
+  const smaller = edits.length > 1 && wire.split(attempt, problem.item as number | undefined);
   if (smaller) {
     const isTooLarge = status === 413 && (slug === "proxy" || slug === "body-too-large");
     const memory = { editsMax: smaller.editsMax, ...(isTooLarge && { charsMax: charsOf(edits) >> 1 }) };
@@ -192,10 +205,30 @@ function afterRefusal(state: QueueState, attempt: Attempt, error: StarlingError)
   }
   // This node may refuse what another one has taken: this very edit may have sold the last box there.
   if (others.length > 0) return inDoubt(state, attempt);
-  // The amount is there, and can be taken when the nodes reach each other again.
-  if (problem.waitsForReplication) return { action: "next-node", error, note: { sent: undefined } };
-  const key = item === undefined ? undefined : joined(edits)[item]?.key;
-  return { action: "refuse", attempt, refusal: { slug, detail, field: problem.field as string | undefined, key } };
+  return afterRefusedEdit(state, attempt, failure);
+}
+
+/** No node has applied this single edit. It is listed, unless replication may change the node's verdict. */
+function afterRefusedEdit(state: QueueState, attempt: Attempt, { error, missingKeys }: Failure): Decision {
+  const { slug, status, message: detail, problem } = error;
+  const note = { sent: undefined };
+  // The amount is there, and can be taken when the nodes reach each other again. This node has not failed, and another
+  // one may not even have the amount.
+  if (problem.waitsForReplication)
+    return { action: "pause", why: detail, note, memory: { missingSinceMs: undefined, doubtSinceMs: undefined } };
+  // The author saw the device's earlier edits, and a node that has them may accept this one. An edit of another record
+  // can matter too, such as one that made the user a member of a team.
+  const isBehind = DATA_STATUSES.includes(status) && (missingKeys.size > 0 || problem.missesEdits === true);
+  if (isBehind && !isLate(state)) {
+    const behind = new StarlingError(NOT_HERE.slug, NOT_HERE.detail, 409);
+    return { action: "next-node", error: behind, note, memory: missingSince(state) };
+  }
+  const key = joined(attempt.edits)[problem.item as number]?.key;
+  const isMisjudged = isBehind && key !== undefined && missingKeys.has(key);
+  const reason = isMisjudged ? NOT_HERE : { slug, detail, field: problem.field as string | undefined };
+  // The edits behind this one have waited with it, but a new edit has not.
+  const memory = state.lastQueued > lastOf(attempt.edits) ? {} : { missingSinceMs: undefined };
+  return { action: "refuse", attempt, refusal: { ...reason, key }, memory };
 }
 
 /** Tries to reach the nodes that may have taken the batch. If they stay unreachable, the user has to decide. */

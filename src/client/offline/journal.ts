@@ -44,6 +44,12 @@ export function isInMark({ sending, place }: LocalStore, { taken }: Edit, marks 
   return places?.length ? places.some(([, index, n]) => has(marks, index, n)) : undefined;
 }
 
+/** Returns the keys of the confirmed edits that a node with these marks is missing. */
+export function keysMissingFrom(store: LocalStore, marks: Marks): Set<string> {
+  const missing = store.journal.all().filter((edit) => isInMark(store, edit, marks) === false);
+  return new Set(missing.flatMap(({ parts }) => parts.map(({ key }) => key)));
+}
+
 /** @param isWhole the events come from a snapshot, so a mark without an event is empty */
 export function marksAfter(before: Marks = {}, events: readonly MarkEvent[], isWhole: boolean): Record<string, Mark> {
   const marks = { ...before };

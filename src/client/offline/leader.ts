@@ -9,9 +9,8 @@ import { Sender } from "./sender.ts";
 
 // Nodes send a heartbeat every 15 s.
 const SILENT_MS = 40_000;
-// How often the queue on the disk is read although no tab has announced an edit.
+// How often the queue on the disk is read although no tab has announced an edit, and a batch that has to wait is sent again.
 const POLL_MS = 5_000;
-const UNCONFIRMED = "edits can't be sent: this node lacks an earlier edit";
 // The pause after all nodes were tried doubles from one second up to this.
 const PAUSE_MAX_MS = 30_000;
 
@@ -167,7 +166,8 @@ export class Leader {
       const isBusy = await this.#sender.step(node, end);
       if (!isBusy || this.#store.sending.answered > answered) {
         this.#failures = -1;
-        const why = this.#sender.unconfirmedMs >= POLL_MS ? UNCONFIRMED : undefined;
+        const { whyPaused } = this.#sender;
+        const why = whyPaused && `edits can't be sent: ${whyPaused}`;
         if (why !== this.#whyStuck) this.#setStatus("live", why);
         this.#whyStuck = why;
       }

@@ -20,6 +20,7 @@ import {
 import { dependentsOf } from "./dependent-edits.ts";
 import type { Edit, Refusal, Sending } from "./device.ts";
 import type { FeedGroup } from "./feed-group.ts";
+import { keysMissingFrom } from "./journal.ts";
 import type { LocalStore } from "./local-store.ts";
 import type { Save } from "./persistence.ts";
 import { upgradedQueue } from "./upgrade.ts";
@@ -39,6 +40,7 @@ export class Sender {
   /** The response headers of the latest feed. */
   #headers?: Headers;
   #memory: Memory = NEW_MEMORY;
+  #whyPaused: string | undefined;
 
   constructor(store: LocalStore, link: Link, save: Save) {
     this.#store = store;
@@ -51,9 +53,9 @@ export class Sender {
     this.#remember({ missingSinceMs: undefined, doubtSinceMs: undefined, takenSinceMs: undefined });
   }
 
-  /** How long the queue has waited for the feed to confirm a batch that was taken. NaN if it doesn't wait for that. */
-  get unconfirmedMs(): number {
-    return this.#store.device.nowMs() - (this.#memory.takenSinceMs ?? Number.NaN);
+  /** Why the last step has sent nothing although edits wait, if the user should know. */
+  get whyPaused(): string | undefined {
+    return this.#whyPaused;
   }
 
   /** Notes a node's response headers when its feed begins. */
@@ -143,8 +145,9 @@ export class Sender {
     this.#memory = { ...this.#memory, ...change };
   }
 
-  /** Sends the next batch. Returns false if there is none. Throws if it should go to another node, or later. */
+  /** Sends the next batch. Returns false if there is none, or if it has to wait. Throws if it should go to another node. */
   async step(node: string, end: AbortController): Promise<boolean> {
+    this.#whyPaused = undefined;
     const held = awaitConfirmation(this.#state);
     if (held) return this.#carryOut(held);
     this.#remember({ takenSinceMs: undefined });
@@ -168,6 +171,7 @@ export class Sender {
       case "continue":
         return true;
       case "pause":
+        this.#whyPaused = decision.why;
         return false;
       case "next-node":
         throw decision.error;
@@ -263,7 +267,9 @@ export class Sender {
 
   #notTaken(attempt: Attempt, error: StarlingError, isFinal = false): Promise<boolean> {
     const change = attempt.wire.retry?.(attempt.edits, error);
-    return change ? this.#note(change) : this.#carryOut(afterError(this.#state, attempt, error, isFinal));
+    if (change) return this.#note(change);
+    const missingKeys = keysMissingFrom(this.#store, attempt.marks);
+    return this.#carryOut(afterError(this.#state, attempt, { error, isFinal, missingKeys }));
   }
 
   /** Notes that these edits are taken or refused.

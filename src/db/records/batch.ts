@@ -259,7 +259,7 @@ async function writeTogether(
 }
 
 /** Throws internal errors as they are: clients get no details of them. */
-export function refusedWhole(items: readonly BatchItem[], at: number, refusal: Error): ProblemError {
+export function refusedWhole(items: readonly BatchItem[], at: number, refusal: Error, more: object = {}): ProblemError {
   const known = problemOf(refusal);
   if (!known) throw refusal;
   const { type, title: _, status, detail, ...members } = known.problem;
@@ -267,7 +267,7 @@ export function refusedWhole(items: readonly BatchItem[], at: number, refusal: E
   return new ProblemError(type, `nothing was written, for item ${at} (${bucket}/${key}) was refused: ${detail}`, {
     status,
     headers: known.headers,
-    members: { ...members, item: at },
+    members: { ...members, ...more, item: at },
   });
 }
 

@@ -6,6 +6,9 @@ import type { Accepted } from "../write/jobs.ts";
 
 // Finds the writes that were refused for lack of escrow, and explains where the rest of the counter is.
 
+/** Released offline clients wait only if a refusal has these words. Current ones read `waitsForReplication`. */
+const UNHEARD = "until all nodes have heard of it";
+
 /** A write was refused because this node's share of a bounded counter is too small. */
 interface Shortage {
   /** The index of the refused request among those that were made together. */
@@ -36,8 +39,8 @@ export function explainRefusal(
   if (!(result instanceof OutOfBounds)) return result;
   const { held, side } = result;
   const whyUnopened = held.some(({ isOutranked }) => isOutranked)
-    ? " until it has reached all nodes, because the counter was created twice"
-    : " until it has reached a majority of the nodes with the new counter";
+    ? ` ${UNHEARD}, because the counter was created twice`
+    : ` until it has reached a majority of the nodes with the new counter, at the latest ${UNHEARD}`;
   // A node has one share for each run that counted while an owner was down.
   const amounts = new Map<string, { readonly holder: string; readonly why: string; readonly amount: bigint }>();
   let waitsForReplication = false;
@@ -50,10 +53,7 @@ export function explainRefusal(
     const [holder, why] =
       share.run === NOBODY
         ? ["nobody", " (it may have been sold already)"]
-        : [
-            share.node,
-            unopened > 0n ? whyUnopened : waits > 0n ? " until all nodes have heard of it" : whyNot(share.node),
-          ];
+        : [share.node, unopened > 0n ? whyUnopened : waits > 0n ? ` ${UNHEARD}` : whyNot(share.node)];
     amounts.set(holder + why, { holder, why, amount: amount + (amounts.get(holder + why)?.amount ?? 0n) });
   }
   const names = [...amounts.values()].map(({ holder, why, amount }) => `${holder} ${amount}${why}`);

@@ -7,6 +7,7 @@ import {
   afterSuccess,
   awaitConfirmation,
   beforeRequest,
+  type Decision,
   type Memory,
   NEW_MEMORY,
   type QueueState,
@@ -43,6 +44,8 @@ interface Given extends Partial<Memory>, Partial<Pick<Sending, "sent" | "taken" 
   readonly edits?: readonly Edit[];
   readonly wire?: Wire;
   readonly retryAgeMs?: number;
+  /** The records of the confirmed edits that eu is missing. */
+  readonly missingKeys?: readonly string[];
 }
 
 function stateOf({ sent, taken, answered = 0, counted = 0, needsAnswer, ...memory }: Given): QueueState {
@@ -57,11 +60,16 @@ function stateOf({ sent, taken, answered = 0, counted = 0, needsAnswer, ...memor
 
 function attemptOf({ edits = [edit(1)], wire = NAMED, sent, retryAgeMs }: Given): Attempt {
   const others = sent?.nodes.filter((node) => node !== "eu") ?? [];
-  return { node: "eu", edits, wire, before: sent, others, retryAgeMs };
+  return { node: "eu", edits, wire, before: sent, others, marks: {}, retryAgeMs };
 }
 
 const error = (status: number, slug: string, members = {}): StarlingError =>
   new StarlingError(slug, "the reason", status, members);
+
+function decide(given: Given, failure: StarlingError, isFinal = false): Decision {
+  const missingKeys = new Set(given.missingKeys);
+  return afterError(stateOf(given), attemptOf(given), { error: failure, isFinal, missingKeys });
+}
 
 const EARLIER = { device: "phone", answered: 0 };
 const NOT_SENT = { sent: undefined };
@@ -73,7 +81,7 @@ test.each<[string, Given, object | undefined]>([
   [
     "it hasn't for almost 30 s",
     { taken: EARLIER, answered: 1, takenSinceMs: ALMOST_30_S_AGO },
-    { action: "pause", memory: { takenSinceMs: ALMOST_30_S_AGO } },
+    { action: "pause", why: "this node lacks an earlier edit", memory: { takenSinceMs: ALMOST_30_S_AGO } },
   ],
   [
     "it hasn't for 30 s",
@@ -137,6 +145,13 @@ test.each<[string, Given, object]>([
 
 const INVALID = error(422, "invalid-record", { item: 0, field: "note" });
 const REFUSES = { action: "refuse", refusal: { slug: "invalid-record", detail: "the reason", key: "note/1" } };
+// After the slug `forbidden`, the leader would empty the local store.
+const TRIES_NEXT = {
+  action: "next-node",
+  error: { slug: "seen-not-here" },
+  note: NOT_SENT,
+  memory: { missingSinceMs: NOW_MS },
+};
 const INCOMPLETE = error(409, "upload-incomplete");
 const WAITS = error(409, "out-of-bounds", { item: 0, waitsForReplication: true });
 
@@ -151,7 +166,7 @@ test.each([
   [504, "outcome-unknown"],
 ])("%i %s leads to the next node, and the attempt stays noted", (status, slug) => {
   const failure = error(status, slug);
-  expect(afterError(stateOf({}), attemptOf({}), failure)).toEqual({ action: "next-node", error: failure });
+  expect(decide({}, failure)).toEqual({ action: "next-node", error: failure });
 });
 
 test.each<[string, Given, StarlingError, object]>([
@@ -214,12 +229,44 @@ test.each<[string, Given, StarlingError, object]>([
     { action: "continue", note: NOT_SENT, memory: { uploaded: "", timesIncomplete: 3 } },
   ],
   ["three times", { edits: WITH_FILE, timesIncomplete: 3 }, INCOMPLETE, { action: "refuse" }],
-  ["an amount that is being replicated is awaited", {}, WAITS, { action: "next-node", note: NOT_SENT }],
+  [
+    "an amount that is being replicated is awaited at this node, which ends other waits",
+    { missingSinceMs: 1, doubtSinceMs: 1 },
+    WAITS,
+    {
+      action: "pause",
+      why: "the reason",
+      note: NOT_SENT,
+      memory: { missingSinceMs: undefined, doubtSinceMs: undefined },
+    },
+  ],
   ["another amount is not", {}, error(409, "out-of-bounds", { waitsForReplication: false }), { action: "refuse" }],
+  ["a node that is missing a confirmed edit isn't believed", { missingKeys: ["note/1"] }, INVALID, TRIES_NEXT],
+  ["also if that edit is of another record", { missingKeys: ["members"] }, error(403, "forbidden"), TRIES_NEXT],
+  ["or if only the node knows of it", {}, error(409, "no-bounds", { missesEdits: true }), TRIES_NEXT],
+  [
+    "except about an edit that no node takes",
+    { missingKeys: ["note/1"] },
+    error(400, "bad-item"),
+    { action: "refuse" },
+  ],
+  [
+    "after 30 s, the edit is listed for the missing edit of its record",
+    { missingKeys: ["note/1"], missingSinceMs: OVER_30_S_AGO },
+    INVALID,
+    { action: "refuse", refusal: { slug: "seen-not-here", key: "note/1" } },
+  ],
+  ["or else for the node's reason", { missingKeys: ["members"], missingSinceMs: OVER_30_S_AGO }, INVALID, REFUSES],
+  [
+    "a new edit gets its own 30 s",
+    { edits: [edit(4)], missingKeys: ["note/4"], missingSinceMs: OVER_30_S_AGO },
+    INVALID,
+    { action: "refuse", memory: { missingSinceMs: undefined } },
+  ],
 ])("after an error: %s", (_, given, failure, decision) => {
-  expect(afterError(stateOf(given), attemptOf(given), failure)).toMatchObject(decision);
+  expect(decide(given, failure)).toMatchObject(decision);
 });
 
 test("an error that no retry helps is a refusal, whatever its status", () => {
-  expect(afterError(stateOf({}), attemptOf({}), error(0, "file-unreadable"), true).action).toBe("refuse");
+  expect(decide({}, error(0, "file-unreadable"), true).action).toBe("refuse");
 });

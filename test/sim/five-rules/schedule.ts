@@ -101,6 +101,8 @@ interface Device {
   isSilent: boolean;
   /** False while the current step has opened no feed. */
   isConnected?: boolean;
+  /** True if a node has told the device in the current step to wait with a sale until the partition ends. */
+  isWaiting?: boolean;
 }
 
 export class RuleBroken extends Error {}
@@ -444,8 +446,10 @@ class Schedule {
 
   #answered(device: Device, body: string, answer: string): void {
     const { items } = JSON.parse(body) as { items: { edit: { id: number; n: number } }[] };
-    const { type, detail, item } = JSON.parse(answer) as { type?: string; detail?: string; item?: number };
+    const { type, detail, item, waitsForReplication } = JSON.parse(answer) as Answer;
     const numbers = items.map(({ edit }) => edit.n);
+    device.isWaiting = this.#isCut && waitsForReplication === true && numbers.length === 1;
+    if (device.isWaiting) this.#count("sales that wait for replication");
     this.#log.push(`  ${device.node} gets ${numbers}: ${type ? `${type} ${detail?.slice(0, 130)}` : "taken"}`);
     // A refusal of a later item is judged when the device sends that edit first.
     for (const { edit } of type ? items.slice(0, Number(item === 0)) : items) {
@@ -473,7 +477,7 @@ class Schedule {
   async #connect(device: Device, node: Node, how: "sync" | "follow" | "silence"): Promise<void> {
     const { phone } = device;
     const { kernel } = this.#c;
-    Object.assign(device, { node, isSilent: how === "silence", isConnected: false });
+    Object.assign(device, { node, isSilent: how === "silence", isConnected: false, isWaiting: false });
     device.sent.clear();
     Object.assign(phone, { isExpired: how === "follow", lostPercent: device.isSilent ? 100 : 0, isDeaf: false });
     let hasBeenLive = false;
@@ -481,7 +485,8 @@ class Schedule {
       hasBeenLive ||= phone.copy.status === "live";
     });
     const isIdle = (): boolean => this.#stored(device).every(({ refusal, isConfirmed }) => refusal || isConfirmed);
-    const isDone = (): boolean => phone.isDeaf || (hasBeenLive && (how === "follow" || isIdle()));
+    const isDone = (): unknown => phone.isDeaf || (hasBeenLive && (how === "follow" || device.isWaiting || isIdle()));
+    const listedBefore = new Set(this.#stored(device).flatMap(({ name, refusal }) => (refusal ? name : [])));
     phone.connect();
     for (let leftMs = 150_000; !isDone() && leftMs > 0; leftMs -= 500) {
       await kernel.sleep(500);
@@ -492,9 +497,24 @@ class Schedule {
     await kernel.sleep(phone.isDeaf ? 4_000 : 700);
     if (phone.isDeaf) this.#count("lost responses");
     else this.#hear(device);
+    for (const edit of this.#stored(device)) if (!listedBefore.has(edit.name)) this.#checkReason(device, edit);
     stop();
     phone.disconnect();
     await kernel.sleep(10);
+  }
+
+  /** A node that is missing a confirmed edit of the device can't judge a later edit of the same record. */
+  #checkReason(device: Device, { id = 0, n, refusal }: Edit): void {
+    const key = device.writes.get(id)?.key;
+    if (!key || !refusal?.key) return;
+    const here = new Set([...this.#at[device.node][key]].map(({ write }) => write));
+    const isMissing = this.#stored(device).some(({ id: earlier = 0, isConfirmed }) => {
+      const own = device.writes.get(earlier);
+      return isConfirmed && own?.key === key && !here.has(own.write);
+    });
+    if (!isMissing) return;
+    this.#count("edits listed for a missing own edit");
+    this.#check(refusal.slug === "seen-not-here", `edit ${n} is listed as ${refusal.slug} for a missing own edit`);
   }
 
   // ---- comparing
@@ -548,6 +568,13 @@ class Schedule {
 }
 
 const JSON_TYPE = { "content-type": "application/json" };
+
+interface Answer {
+  readonly type?: string;
+  readonly detail?: string;
+  readonly item?: number;
+  readonly waitsForReplication?: boolean;
+}
 
 interface Line {
   readonly key: string;

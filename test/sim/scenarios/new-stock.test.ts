@@ -80,7 +80,10 @@ describe("a stock that is created twice", () => {
       }
       const keys = ["retried", "keyed", "quorum", "batch"];
       for (const key of keys) {
-        expect(await shop.take("ap", key, 1), key).toMatch(/^409 .*until it has reached a majority/);
+        expect(await shop.take("ap", key, 1), key).toMatch(
+          // Released offline clients wait for the second phrase.
+          /^409 .*until it has reached a majority.*until all nodes have heard.*"waitsForReplication":true/,
+        );
         expect(await shop.take("us", key, 90), key).toBe("200 10");
       }
       await shop.rejoin();

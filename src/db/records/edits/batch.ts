@@ -90,6 +90,8 @@ class BatchWriter {
   /** The key prefix of the device's marks. */
   readonly #marks: string;
   readonly #arrivalMs: number;
+  /** True if the last attempt found that this node is missing edits that the device has seen confirmed. */
+  #isMarkBehind = false;
 
   constructor(local: LocalShard, context: Context, { terms }: Batch, items: readonly Item[]) {
     const edits = present(terms?.edits, "the batch was checked");
@@ -131,7 +133,8 @@ class BatchWriter {
     if (!(second instanceof RefusedItem)) return second;
     const isAbsent = second.refusal instanceof AbsentValues;
     const refusal = isAbsent ? (this.#terms.isLate ? refusalFor("not-here") : notHere()) : second.refusal;
-    throw refusedWhole(this.#items, second.at, refusal);
+    // The device's feed may come from another node, so the device can't know this.
+    throw refusedWhole(this.#items, second.at, refusal, this.#isMarkBehind ? { missesEdits: true } : {});
   }
 
   /** For each item, whether this node has all that its author saw. Waits briefly for what is missing. */
@@ -164,6 +167,7 @@ class BatchWriter {
     const open = this.#notTaken(mark);
     if (open.length > 0 && unheard.length > 0) throw outcomeUnknown(unheard);
     const isMarkBehind = !reaches(mark, edits.marks[local.shard.index]);
+    this.#isMarkBehind = isMarkBehind;
     const common = { isMarkBehind, isComplete, isLate, arrivalMs: this.#arrivalMs, device: fnv1a(utf8(this.#marks)) };
     const requests = open.map((at) => {
       const { edit, offline: terms = {} } = this.#items[at] as Item;
