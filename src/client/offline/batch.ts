@@ -25,6 +25,8 @@ export interface Attempt {
   readonly before: Sending["sent"];
   /** The other nodes that may have taken the edits. */
   readonly others: readonly string[];
+  /** True if the edits are in the form of an older version of the application. */
+  readonly isOutdated: boolean;
   /** What the node had of the device's edits when the attempt began. */
   readonly marks: Place["marks"];
   /** The age of the first attempt, if the node has to decide whether that attempt is in doubt. */
@@ -43,6 +45,8 @@ export interface Wire {
   readonly needsResponse: boolean;
   /** True if a request can have `retryAgeMs`. */
   readonly carriesAge: boolean;
+  /** True if a node applies an edit once although its retry has other operations, as when a delayed request arrives. */
+  readonly mayRewrite: boolean;
   /** Returns the first edits that can travel together.
    *  @param wasSent a node may have taken these edits */
   nextBatch(waiting: readonly Edit[], limits: Limits, wasSent: boolean): readonly Edit[];

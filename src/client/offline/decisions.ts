@@ -56,6 +56,8 @@ export interface QueueState {
   readonly place: Pick<Place, "counted" | "needsAnswer" | "marks">;
   /** The number of the queue's last edit. */
   readonly lastQueued: number;
+  /** The version of the application. */
+  readonly version: number | undefined;
   readonly memory: Memory;
   readonly nowMs: number;
 }
@@ -101,19 +103,33 @@ export function whenEmpty({ sending: { sent } }: QueueState): Decision {
   return sent ? { action: "continue", note: { sent: undefined, answered: sent.to } } : { action: "pause" };
 }
 
-/** Chooses the next batch for a node whose feed is live.
- *  @param waiting at least one edit. If a batch has no response yet, only its edits */
-export function beforeRequest(
-  state: QueueState,
-  node: string,
-  wire: Wire,
-  waiting: readonly Edit[],
-): Decision | Request {
-  const { sending, place, memory, nowMs } = state;
+export interface Waiting {
+  /** At least one. If a batch has no response yet, only its edits. */
+  readonly edits: readonly Edit[];
+  /** The format of the first edit. */
+  readonly wire: Wire;
+  /** True if an older version of the application has sent these edits, and this version would rewrite them. */
+  readonly isOutdated: boolean;
+}
+
+/** Chooses the next batch for a node whose feed is live. */
+export function beforeRequest(state: QueueState, node: string, waiting: Waiting): Decision | Request {
+  const { sending, place, memory, nowMs, version } = state;
+  const { wire, isOutdated } = waiting;
   const before = sending.sent;
-  const edits = wire.nextBatch(waiting, memory, before !== undefined);
+  const mayRewrite = isOutdated && wire.mayRewrite;
+  // The edits that were applied in their old form end first, so that the journal has them as the nodes do.
+  const applied = mayRewrite ? waiting.edits.filter(({ n }) => n <= place.counted) : [];
+  const edits = wire.nextBatch(applied.length > 0 ? applied : waiting.edits, memory, before !== undefined);
   const others = before?.nodes.filter((other) => other !== node) ?? [];
-  const attempt = { node, edits, wire, before, others, marks: place.marks };
+  const attempt = { node, edits, wire, before, others, isOutdated, marks: place.marks };
+  if (before && mayRewrite && applied.length === 0) {
+    // This node's feed shows that it hasn't applied the old form. If no other node got that form, the batch becomes one
+    // of this version, and is rewritten. Otherwise the old form is repeated only if those nodes stay unreachable.
+    if (others.length === 0)
+      return { action: "continue", note: { sent: { ...before, version } }, memory: { doubtSinceMs: undefined } };
+    if (!isOver(memory.doubtSinceMs, nowMs)) return inDoubt(state, attempt);
+  }
   const ageMs = before ? Math.round(Math.abs(nowMs - before.atMs)) : 0;
   const isOld = ageMs > RECEIPT_MS;
   // Only a response says whether a write level was met.
@@ -205,6 +221,8 @@ function afterRefusal(state: QueueState, attempt: Attempt, failure: Failure): De
   }
   // This node may refuse what another one has taken: this very edit may have sold the last box there.
   if (others.length > 0) return inDoubt(state, attempt);
+  // No node has applied the old form, so the edit is rewritten like one that was never sent.
+  if (attempt.isOutdated) return { action: "continue", note: { sent: undefined } };
   return afterRefusedEdit(state, attempt, failure);
 }
 

@@ -133,7 +133,7 @@ export interface Sending extends LegacySending {
         /** The time of the first attempt. */
         readonly atMs: number;
         readonly nodes: readonly string[];
-        /** The version of the application that first sent them, and that upgraded them. */
+        /** The version of the application whose form they have. It rises once no node can have applied the old form. */
         readonly version?: number | undefined;
         /** False if they went without names (legacy/). */
         readonly isNamed?: boolean;

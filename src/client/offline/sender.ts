@@ -23,7 +23,7 @@ import type { FeedGroup } from "./feed-group.ts";
 import { keysMissingFrom } from "./journal.ts";
 import type { LocalStore } from "./local-store.ts";
 import type { Save } from "./persistence.ts";
-import { upgradedQueue } from "./upgrade.ts";
+import { upgradedQueue, wouldRewrite } from "./upgrade.ts";
 import { namedWire } from "./wire.ts";
 
 // A batch of 1 MB needs this on a slow line.
@@ -137,8 +137,9 @@ export class Sender {
   }
 
   get #state(): QueueState {
-    const { sending, place, queue, device } = this.#store;
-    return { sending, place, lastQueued: queue.at(-1)?.n ?? 0, memory: this.#memory, nowMs: device.nowMs() };
+    const { sending, place, queue, device, options } = this.#store;
+    const lastQueued = queue.at(-1)?.n ?? 0;
+    return { sending, place, lastQueued, version: options.version, memory: this.#memory, nowMs: device.nowMs() };
   }
 
   #remember(change: Partial<Memory> = {}): void {
@@ -157,7 +158,10 @@ export class Sender {
     // Meanwhile, the feed may have ended the batch that was under way.
     if (this.#store.sending.sent !== sent) return true;
     if (!wire) return this.#carryOut(whenEmpty(this.#state));
-    const next = beforeRequest(this.#state, node, wire, waiting);
+    const { options } = this.#store;
+    const isOfOlderVersion = sent !== undefined && (sent.version ?? 0) < (options.version ?? 0);
+    const isOutdated = isOfOlderVersion && waiting.some((edit) => wouldRewrite(edit, options));
+    const next = beforeRequest(this.#state, node, { edits: waiting, wire, isOutdated });
     if (next.action === "upload") return this.#upload(node, end, next.attempt);
     if (next.action === "send") return this.#send(end, next.attempt);
     return this.#carryOut(next);
@@ -236,10 +240,13 @@ export class Sender {
   async #upgraded(stored: readonly Edit[]): Promise<readonly Edit[]> {
     const store = this.#store;
     const { sent } = store.sending;
-    // A batch that another version may have sent stays as it is. One of this version is still old on a disk that was full.
+    // A batch that another version has sent stays as it is, until `beforeRequest` makes it one of this version.
     if (sent && sent.version !== store.options.version) return stored;
     const all = upgradedQueue(stored, store.options, store.journal);
-    const changed = all.filter((edit, at) => edit !== stored[at]);
+    const changed = all
+      .filter((edit, at) => edit !== stored[at])
+      // The request with the old form may still be on its way.
+      .map((edit) => (edit.refusal && edit.n <= (sent?.to ?? 0) ? { ...edit, isAsked: true } : edit));
     // An edit that was dismissed meanwhile must not come back. With `sending`, the notification doesn't wake the sender again.
     if (changed.length > 0)
       await this.#save(() => ({ edits: changed.filter(({ name }) => store.has(name)), sending: store.sending }));

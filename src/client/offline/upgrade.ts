@@ -50,6 +50,12 @@ export function upgraded(edit: Edit, { version = 0, upgrade, prefix }: OfflineOp
   }
 }
 
+/** True if this version would send the edit in another form, or not at all. */
+export function wouldRewrite(edit: Edit, options: OfflineOptions): boolean {
+  const { parts, refusal } = upgraded(edit, options);
+  return refusal !== undefined || (parts !== edit.parts && toJson(parts) !== toJson(edit.parts));
+}
+
 /** Returns what the author saw, for the rewritten operations on one record. An operation at a new place has seen nothing there. */
 function sightAfter({ parts, saw, id = 0 }: Edit, { key, ops }: Part): Saw {
   const at = parts.findIndex((part) => part.key === key);

@@ -17,6 +17,7 @@ export function namedWire(store: LocalStore, bucket: string): Wire {
     isNamed: true,
     needsResponse: false,
     carriesAge: true,
+    mayRewrite: true,
     nextBatch: (waiting, { editsMax, charsMax }) => firstBatch(waiting.slice(0, editsMax), charsMax),
     withoutNote: (edits) => edits,
     split({ edits, before }, item) {

@@ -37,6 +37,7 @@ const HALF_OF_LARGE = expect.closeTo(30_000, -3);
 
 const sentTo = (...nodes: string[]) => ({ to: 4, atMs: NOW_MS, nodes });
 const longAgoTo = (...nodes: string[]) => ({ ...sentTo(...nodes), atMs: NOW_MS - DAY_MS });
+const outdated = (...nodes: string[]): Given => ({ sent: { ...sentTo(...nodes), version: 1 }, isOutdated: true });
 
 interface Given extends Partial<Memory>, Partial<Pick<Sending, "sent" | "taken" | "answered">> {
   readonly counted?: number;
@@ -44,6 +45,7 @@ interface Given extends Partial<Memory>, Partial<Pick<Sending, "sent" | "taken" 
   readonly edits?: readonly Edit[];
   readonly wire?: Wire;
   readonly retryAgeMs?: number;
+  readonly isOutdated?: boolean;
   /** The records of the confirmed edits that eu is missing. */
   readonly missingKeys?: readonly string[];
 }
@@ -53,14 +55,15 @@ function stateOf({ sent, taken, answered = 0, counted = 0, needsAnswer, ...memor
     sending: { device: "phone", answered, sent, taken },
     place: { counted, needsAnswer },
     lastQueued: 4,
+    version: 2,
     memory: { ...NEW_MEMORY, ...memory },
     nowMs: NOW_MS,
   };
 }
 
-function attemptOf({ edits = [edit(1)], wire = NAMED, sent, retryAgeMs }: Given): Attempt {
+function attemptOf({ edits = [edit(1)], wire = NAMED, sent, retryAgeMs, isOutdated = false }: Given): Attempt {
   const others = sent?.nodes.filter((node) => node !== "eu") ?? [];
-  return { node: "eu", edits, wire, before: sent, others, marks: {}, retryAgeMs };
+  return { node: "eu", edits, wire, before: sent, others, marks: {}, retryAgeMs, isOutdated };
 }
 
 const error = (status: number, slug: string, members = {}): StarlingError =>
@@ -115,13 +118,27 @@ test.each<[string, Given, object]>([
   ["or else goes to its first node", { sent: longAgoTo("eu", "us"), refusesAge: true }, ASKS_US],
   ["as it does without names", { sent: longAgoTo("us"), wire: LEGACY }, ASKS_US],
   ["for 30 s", { sent: longAgoTo("us"), wire: LEGACY, doubtSinceMs: OVER_30_S_AGO }, { action: "give-up" }],
+  [
+    "an old form that only this node got is rewritten",
+    outdated("eu"),
+    { action: "continue", note: { sent: { ...sentTo("eu"), version: 2 } } },
+  ],
+  [
+    "but not its applied edits",
+    { ...outdated("eu"), counted: 2 },
+    { action: "confirmed", attempt: { edits: FOUR.slice(0, 2) } },
+  ],
+  ["another node that got it is asked first", outdated("eu", "us"), ASKS_US],
+  ["and after 30 s, the old form is repeated", { ...outdated("us"), doubtSinceMs: OVER_30_S_AGO }, sends(FOUR)],
+  ["as it always is without names", { ...outdated("eu"), wire: LEGACY }, sends(FOUR)],
   ["a file goes before its edit", { edits: WITH_FILE }, { action: "upload" }],
   ["once", { edits: WITH_FILE, uploaded: "euedit-1" }, sends(WITH_FILE)],
   ["for each node", { edits: WITH_FILE, uploaded: "usedit-1" }, { action: "upload" }],
   ["a retry needs no upload", { edits: WITH_FILE, sent: sentTo("us") }, sends(WITH_FILE)],
   ["unless parts are missing", { edits: WITH_FILE, sent: sentTo("us"), timesIncomplete: 1 }, { action: "upload" }],
 ])("before a request: %s", (_, given, decision) => {
-  expect(beforeRequest(stateOf(given), "eu", given.wire ?? NAMED, given.edits ?? FOUR)).toMatchObject(decision);
+  const { edits = FOUR, wire = NAMED, isOutdated = false } = given;
+  expect(beforeRequest(stateOf(given), "eu", { edits, wire, isOutdated })).toMatchObject(decision);
 });
 
 test.each<[string, Given, object, Partial<Memory>]>([
@@ -193,7 +210,8 @@ test.each<[string, Given, StarlingError, object]>([
   ["a refused edit is listed", {}, INVALID, REFUSES],
   ["also for a quota", {}, error(507, "quota-exceeded"), { action: "refuse" }],
   ["also after an attempt at the same node", { sent: sentTo("eu") }, INVALID, REFUSES],
-  ["but not if the feed has confirmed it", { sent: sentTo("us"), counted: 1 }, INVALID, { action: "confirmed" }],
+  ["but not in an old form", { ...outdated("eu"), wire: LEGACY }, INVALID, { action: "continue", note: NOT_SENT }],
+  ["or if the feed has confirmed it", { sent: sentTo("us"), counted: 1 }, INVALID, { action: "confirmed" }],
   ["or if another node may have it", { sent: sentTo("us") }, INVALID, ASKS_US],
   ["which gets 30 s", { sent: sentTo("us"), doubtSinceMs: OVER_30_S_AGO }, INVALID, { action: "give-up" }],
   [

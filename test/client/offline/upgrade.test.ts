@@ -37,28 +37,92 @@ test.each([false, true])("old edits show and count in the new shape, once (the d
   expect(new Set(keysSent(kit).flat())).toEqual(new Set(["count/new/a"]));
 });
 
-test.each([
-  ["has counted", "lost", { "count/a": 2, "count/new/b": 1 }],
-  ["never arrived", "down", { "count/a": 2, "count/new/b": 1 }],
-  ["is refused", "refused", { "count/new/a": 2, "count/new/b": 1 }],
-] as const)("a batch that may have been sent is not rewritten, and %s", async (_, fate, counts) => {
-  const kit = await leftBehind("count/a", "count/a");
-  const first = fate === "lost" ? fate : "down";
-  kit.fate = ({ body }) => (body ? first : kit.batches().length > 0 ? "down" : undefined);
-  const old = await kit.open({ version: 1 });
+/** Version 1 sends two increments of count/a to its first node without a response, and then increments count/b. */
+async function leftUnanswered(kit: Kit, fate: "lost" | "down", node = "eu"): Promise<void> {
+  const old = await kit.opened({ version: 1 });
+  await kit.goOffline(old);
+  for (const key of ["count/a", "count/a"] as const) await old.at(key).edit((it) => it.increment());
+  kit.fate = (request) =>
+    request.body ? fate : request.node !== node || kit.batches().length > 0 ? "down" : undefined;
   await kit.until(old, () => kit.batches().length > 0 && old.status === "offline");
   await old.at("count/b").edit((it) => it.increment());
   old.tab.kill();
-  kit.fate = ({ body }) =>
-    fate === "refused" && body?.items[0]?.key === "count/a" ? problem(422, "invalid-record") : undefined;
+  kit.asked = [];
+  kit.fate = () => undefined;
+}
+
+const BOTH = { nodes: ["http://eu", "http://us"] };
+const AS_OLD = { "count/a": 2, "count/new/b": 1 };
+const AS_NEW = { "count/new/a": 2, "count/new/b": 1 };
+
+test.each([
+  ["was applied", "lost", "eu", AS_OLD],
+  ["never arrived", "down", "eu", AS_NEW],
+  ["never arrived at another node", "down", "us", AS_NEW],
+] as const)(
+  "an old version's batch that %s counts once, and isn't sent in its old form",
+  async (_, fate, node, counts) => {
+    const kit = await deviceKit(BOTH);
+    await leftUnanswered(kit, fate, node);
+    const copy = await kit.open(V2);
+    await kit.settled(copy);
+    expect([Object.fromEntries(copy.entries()), copy.refused]).toEqual([counts, []]);
+    expect(keysSent(kit).flat()).not.toContain("count/a");
+  },
+);
+
+test("if the node that got an old batch stays unreachable, the batch is repeated in its old form", async () => {
+  const kit = await deviceKit(BOTH);
+  await leftUnanswered(kit, "down", "us");
+  kit.fate = ({ node }) => (node === "us" ? "down" : undefined);
+  const copy = await kit.open(V2);
+  await kit.until(copy, () => kit.asked.length > 6);
+  expect(kit.batches()).toEqual([]);
+  kit.time.advance(30_000);
+  await kit.settled(copy);
+  expect([Object.fromEntries(copy.entries()), copy.refused]).toEqual([AS_OLD, []]);
+});
+
+test("an old request that arrives after its rewritten edits has no effect", async () => {
+  const kit = await deviceKit();
+  const { asked } = kit;
+  await leftUnanswered(kit, "down");
   const copy = await kit.open(V2);
   await kit.settled(copy);
-  // The list has the edits in their new shape.
-  expect(copy.refused.map(({ key }) => key)).toEqual(fate === "refused" ? ["count/new/a", "count/new/a"] : []);
-  for (const { again } of copy.refused) await again();
-  await kit.settled(copy);
-  expect([Object.fromEntries(copy.entries()), copy.refused]).toEqual([counts, []]);
+  const body = JSON.stringify(asked.find((request) => request.body)?.body);
+  expect(body).toContain('"count/a"');
+  await kit.node.call("POST", "/v1/batch?atomic", { body, headers: { "content-type": "application/json" } });
+  expect([await kit.shop.at("count/a").get(), await kit.shop.at("count/new/a").get()]).toEqual([undefined, 2]);
 });
+
+test("an old batch that never arrived and can't be upgraded is listed, and not sent", async () => {
+  const kit = await deviceKit();
+  await leftUnanswered(kit, "down");
+  const copy = await kit.open({ version: 2, upgrade: (parts) => (parts[0]?.key === "count/a" ? [] : parts) });
+  await kit.settled(copy);
+  expect([slugsOf(copy), keysSent(kit)]).toEqual([["upgrade-failed", "upgrade-failed"], [["count/b"]]]);
+});
+
+test.each([4, 5])(
+  "a renamed field arrives although a schema refuses the name that was sent (level %i)",
+  async (level) => {
+    const kit = await kitAtLevel(level);
+    await kit.shop.at("cart/a").edit((it) => it.milk.increment());
+    const old = await kit.opened({ version: 1 });
+    kit.fate = () => "down";
+    await old.at("cart/a").edit((it) => Reflect.get(it, "memo").set("bob"), { onlyIf: "present" });
+    await kit.until(old, () => kit.batches().length > 0);
+    await old.at("cart/a").edit((it) => it.tags.add("done"), { onlyIf: "present" });
+    old.tab.kill();
+    kit.fate = ({ body }) => (JSON.stringify(body ?? {}).includes("memo") ? problem(422, "invalid-record") : undefined);
+    const copy = await kit.open({
+      version: 2,
+      upgrade: (parts) => JSON.parse(JSON.stringify(parts).replace("memo", "note")),
+    });
+    await kit.settled(copy);
+    expect([await kit.shop.at("cart/a").get(), copy.refused]).toEqual([{ milk: 1, note: "bob", tags: ["done"] }, []]);
+  },
+);
 
 test.each<[string, OfflineOptions["upgrade"]]>([
   ["is missing", undefined],

@@ -41,6 +41,7 @@ export class LegacyWire implements Wire {
   /** The response has the contexts of the batch's values. */
   readonly needsResponse = true;
   readonly carriesAge = false;
+  readonly mayRewrite = false;
   readonly #copy: LocalStore;
   readonly #bucket: string;
   readonly #isNodeOld: () => boolean;
