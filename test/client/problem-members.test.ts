@@ -12,6 +12,7 @@ test.each([
   ["out-of-bounds", `${BELOW}; the rest is held by us 3 (out of reach)`, { waitsForReplication: false }],
   ["not-found", "there is no such call: see /openapi.json", { because: "unknown-route" }],
   ["not-found", "there is no such node", {}],
+  ["forbidden", "nothing was written, for item 12 (shop/a (b)) was refused: no rights", { itemDetail: "no rights" }],
   ["bad-sql", "no such table: products", { because: "unknown-table" }],
   ["bad-item", 'edits: Unrecognized key: "retryAgeMs"', { because: "unknown-retry-age" }],
   ["invalid-record", "field retryAgeMs is not allowed", {}],

@@ -20,6 +20,10 @@ export const problem = z
       description:
         "Narrows the type: `unknown-route` for `not-found`, `unknown-table` for `bad-sql`, and `has-bounds` for `wrong-type`.",
     }),
+    item: z.int().optional().openapi({ description: "For an atomic batch: the index of the item that was refused." }),
+    itemDetail: z.string().optional().openapi({
+      description: "Why that item was refused. It is `detail` without the words about the batch.",
+    }),
     missesEdits: z.boolean().optional().openapi({
       description:
         "For a device's edits: true if the node is missing earlier edits of the device, so that another node may accept the batch.",

@@ -3,9 +3,13 @@
 
 type Problem = Readonly<Record<string, unknown>>;
 
+const REFUSED_ITEM = /^nothing was written, for item \d+ \(.*?\) was refused: (.*)/s;
+
 /** Adds the members that a node of this release would have sent. Members that the problem has stay as they are. */
 export function withCurrentMembers(problem: Problem): Problem {
-  return { ...membersIn(problem?.type, `${problem?.detail}`), ...problem };
+  const detail = `${problem?.detail}`;
+  const [, itemDetail] = REFUSED_ITEM.exec(detail) ?? [];
+  return { ...(itemDetail && { itemDetail }), ...membersIn(problem?.type, itemDetail ?? detail), ...problem };
 }
 
 function membersIn(type: unknown, detail: string): Problem {

@@ -94,7 +94,9 @@ export class Link {
       const { ok, status } = response;
       if (ok && response.headers.has("starling-node")) return response;
       const problem = withCurrentMembers((await response.json().catch(() => ({}))) as Record<string, unknown>);
-      if (isSlug(problem.type)) throw new StarlingError(problem.type, problem.detail as string, status, problem);
+      // Users read this reason, and know nothing of batches.
+      const reason = (problem.itemDetail ?? problem.detail) as string;
+      if (isSlug(problem.type)) throw new StarlingError(problem.type, reason, status, problem);
       const detail = `a proxy at ${node} answered ${status}`;
       // Any other error from a proxy, or the page of a captive portal, says nothing about an edit.
       throw new StarlingError("proxy", detail, status === 413 ? status : 0);

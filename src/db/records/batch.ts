@@ -267,7 +267,7 @@ export function refusedWhole(items: readonly BatchItem[], at: number, refusal: E
   return new ProblemError(type, `nothing was written, for item ${at} (${bucket}/${key}) was refused: ${detail}`, {
     status,
     headers: known.headers,
-    members: { ...members, ...more, item: at },
+    members: { ...members, ...more, item: at, itemDetail: detail },
   });
 }
 

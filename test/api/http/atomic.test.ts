@@ -42,6 +42,7 @@ describe("an atomic batch", () => {
       const problem: Json = await response.json();
       expect([response.status, problem.type, problem.item]).toEqual([status, type, 2]);
       expect(problem.detail).toMatch(/^nothing was written, for item 2 \(b\//);
+      expect(problem.detail.split(" was refused: ")[1]).toBe(problem.itemDetail);
     }
     expect((await node.call("GET", "/v1/kv/b/a")).status).toBe(404);
     expect((await node.call("GET", "/v1/kv/b/b")).status).toBe(404);

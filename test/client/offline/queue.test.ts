@@ -57,6 +57,7 @@ test("a refused edit keeps its content and reason, and holds up no other; it can
   expect(kit.batches().length).toBeLessThan(20);
   const [refused] = (await kit.open()).refused;
   expect(refused).toMatchObject({ key: "count/box", ops: [{ op: "take", by: 1 }], slug: "out-of-bounds" });
+  expect(refused?.detail).toBe("the counter is at 0, and must not go below 0");
   expect(refused?.parts.map(({ key }) => key)).toEqual(["cart/a", "count/box"]);
 
   await expect(refused?.again()).rejects.toMatchObject({ slug: "out-of-bounds" });
