@@ -16,6 +16,22 @@ export const problem = z
     status: z.int(),
     detail: z.string(),
     instance: z.string().optional(),
+    because: z.string().optional().openapi({
+      description:
+        "Narrows the type: `unknown-route` for `not-found`, `unknown-table` for `bad-sql`, and `has-bounds` for `wrong-type`.",
+    }),
+    item: z.int().optional().openapi({ description: "For an atomic batch: the index of the item that was refused." }),
+    itemDetail: z.string().optional().openapi({
+      description: "Why that item was refused. It is `detail` without the words about the batch.",
+    }),
+    missesEdits: z.boolean().optional().openapi({
+      description:
+        "For a device's edits: true if the node is missing earlier edits of the device, so that another node may accept the batch.",
+    }),
+    waitsForReplication: z.boolean().optional().openapi({
+      description:
+        "For `out-of-bounds`: true if a part of the counter can't be used until other nodes have received it, so that a later retry may succeed.",
+    }),
   })
   .openapi("Problem", {
     description: "An error as in RFC 9457. `type` is a short name that stays the same, `detail` says what to do.",

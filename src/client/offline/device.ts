@@ -136,7 +136,7 @@ export interface Sending extends LegacySending {
         /** The time of the first attempt. */
         readonly atMs: number;
         readonly nodes: readonly string[];
-        /** The version of the application that first sent them, and that upgraded them. */
+        /** The version of the application whose form they have. It rises once no node can have applied the old form. */
         readonly version?: number | undefined;
         /** False if they went without names (legacy/). */
         readonly isNamed?: boolean;
@@ -246,6 +246,8 @@ export interface Refusal {
   readonly batch?: string;
   /** True if the edit is refused because an earlier one was. */
   readonly isBehind?: boolean;
+  /** True if `upgrade` has moved a removal of this edit, or of an earlier one. */
+  readonly isMoved?: boolean;
   /** Why the next `again()` returns the edit to the list. Empty once it has. */
   readonly warning?: string | undefined;
 }
