@@ -1,4 +1,4 @@
-import { relative } from "node:path";
+import { join, relative } from "node:path";
 import { defineConfig, type TestProjectInlineConfiguration } from "vitest/config";
 import { BaseSequencer, type TestSpecification } from "vitest/node";
 import { WITHOUT_HOME } from "./test/api/http/in-home/exceptions.ts";
@@ -56,6 +56,8 @@ function project(
 
 export default defineConfig({
   plugins: IS_BUILT ? [built(ROOT)] : [],
+  // Tests import the declarations of the examples.
+  resolve: { alias: { "starlingdb/app": join(ROOT, "src/client/app/index.ts") } },
   test: {
     server: { deps: { external: [IN_DIST] } },
     projects: [

@@ -1,22 +1,12 @@
 // Places on days, sold in several regions at once. Each function may be called again when its answer got lost, at any node: it
 // counts once.
 
-import type { Bucket, Counter, Hold, Register } from "starlingdb/client";
+import type { KeysOf, RecordOf } from "starlingdb/app";
+import type { Bucket } from "starlingdb/client";
+import type app from "./starling.config.ts";
 
-export interface Bookings {
-  /** How many places are free. */
-  [day: `day/${string}`]: Counter;
-  [hold: `hold/${string}`]: Hold;
-  [booking: `booking/${string}`]: Register<Booking>;
-}
-
-export interface Booking {
-  readonly customer: string;
-  readonly day: string;
-  readonly places: number;
-  readonly payment: string;
-  readonly isCancelled: boolean;
-}
+export type Bookings = KeysOf<typeof app.buckets.bookings>;
+export type Booking = RecordOf<typeof app.buckets.bookings, "booking/">;
 
 /** Once for each day, and before anybody books: a region that has not heard of a day sells nothing of it. */
 export async function openDay(bookings: Bucket<Bookings>, day: string, places: number): Promise<void> {

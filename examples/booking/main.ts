@@ -2,11 +2,12 @@
 
 import { mkdir, writeFile } from "node:fs/promises";
 import { connect, StarlingError } from "starlingdb/client";
-import { type Booking, type Bookings, cancel, confirm, hold, openDay, release } from "./bookings.ts";
+import { type Booking, cancel, confirm, hold, openDay, release } from "./bookings.ts";
+import app from "./starling.config.ts";
 import { mailBookings } from "./worker.ts";
 
 const { STARLING_NODES = "http://127.0.0.1:7001,http://127.0.0.1:7011" } = process.env;
-const bookings = connect({ nodes: STARLING_NODES.split(",") }).bucket<Bookings>("bookings");
+const bookings = connect({ nodes: STARLING_NODES.split(",") }).bucket(app.buckets.bookings);
 
 const USAGE = `open DAY PLACES
 hold DAY PLACES            for ten minutes; prints the ID of the booking

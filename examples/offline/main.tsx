@@ -7,15 +7,18 @@ import { type Bucket, connect } from "starlingdb/client";
 import { type Offline, openOffline, type RefusedEdit, type Sync } from "starlingdb/client/offline";
 import { useEntries, useOffline, useSync } from "starlingdb/client/offline/react";
 import { useRecords } from "starlingdb/client/react";
+import { prepareCluster } from "../cluster.ts";
 import { connectSwitch, findPlaces, signedIn, signIn, switchedFetch, tokensOf } from "../session.ts";
 import { elementOf, say } from "../stage.ts";
 import { TextForm } from "../text-form.tsx";
 import { keysOf, PRODUCTS, Shelf, type Shop, take } from "./shelf.tsx";
+import app from "./starling.config.ts";
 
 // The service worker keeps the page itself. The records don't pass through it.
 void navigator.serviceWorker.register("/examples/sw.js", { scope: "/examples/offline" });
 
 const { regions, issuer } = await findPlaces();
+await prepareCluster(app).catch(() => {}); // there is no connection
 const [here = "", there = ""] = regions.map(({ url }) => url);
 const person = signedIn();
 for (const [at, name] of ["This device", "Another device"].entries()) {
@@ -32,9 +35,11 @@ if (person === null) {
   const near = connect({ nodes: [here], token: tokensOf(issuer, person, switchedFetch), fetch: switchedFetch });
   const far = connect({ nodes: [there], token: tokensOf(issuer, person, fetch) });
   // Without a prefix, the copy has all that the person's rules let her read.
-  const copy = await openOffline(near.bucket<Shop>("shop"), { person });
+  const copy = await openOffline(near.bucket(app.buckets.market), { person });
   left.render(<ThisDevice copy={copy} person={person} />);
-  createRoot(elementOf("#side-1 .content")).render(<OtherDevice shop={far.bucket<Shop>("shop")} person={person} />);
+  createRoot(elementOf("#side-1 .content")).render(
+    <OtherDevice shop={far.bucket(app.buckets.market)} person={person} />,
+  );
   button.disabled = false;
   deliver().catch(() => {}); // there is no connection
 }
@@ -130,7 +135,7 @@ function sentenceOf({ status, why, unsent }: Sync, hasConflict: boolean): string
 
 /** Fills the shelves once. The shopkeeper needs no token in a dev cluster. */
 async function deliver(): Promise<void> {
-  const shop = connect({ nodes: [here] }).bucket<Shop>("shop");
+  const shop = connect({ nodes: [here] }).bucket(app.buckets.market);
   const there = await shop.getAll(PRODUCTS.map(({ id }) => `stock/${id}` as const));
   if (there.size > 0) return;
   await shop.edit(

@@ -1,24 +1,20 @@
 // What both devices show: the products, the person's cart, and a note for the delivery.
 
-import type { Counter, EditOf, MapOf, Register } from "starlingdb/client";
+import type { KeysOf, RecordOf } from "starlingdb/app";
+import { type EditOf, keySegment } from "starlingdb/client";
 import { ProductList } from "../shop/product-list.tsx";
 import { FIRST_DELIVERY } from "../shop/products.ts";
 import { TextForm } from "../text-form.tsx";
+import type app from "./starling.config.ts";
 
-/** The role `customer` may change the stock, and its own cart. */
-export interface Shop {
-  [stock: `stock/${string}`]: Counter;
-  [cart: `cart/${string}/items`]: MapOf<{ [product: string]: Counter }>;
-  [note: `cart/${string}/note`]: Register<string>;
-}
+export type Shop = KeysOf<typeof app.buckets.market>;
 
 /** The only nest box can be sold on both devices. */
 export const PRODUCTS = FIRST_DELIVERY.map((product) => (product.id === "box" ? { ...product, stock: 1 } : product));
 
-/** The keys of a person. Rules encode `%` and `/` in a name in the same way. */
-export function keysOf(person: string): { cart: `cart/${string}/items`; note: `cart/${string}/note` } {
-  const name = person.replace(/[%/]/g, encodeURIComponent);
-  return { cart: `cart/${name}/items`, note: `cart/${name}/note` };
+/** The keys that the role `shopper` gives to this user. */
+export function keysOf(person: string): { cart: `cart/${string}`; note: `note/${string}` } {
+  return { cart: `cart/${keySegment(person)}`, note: `note/${keySegment(person)}` };
 }
 
 /** Puts a product into the cart, or with a negative count back on the shelf. Both records change, or none. */
@@ -32,7 +28,7 @@ export function take(person: string, id: string, count: number) {
 
 interface ShelfProps {
   readonly stockOf: (id: string) => number | undefined;
-  readonly cart: { readonly [id: string]: number | undefined } | undefined;
+  readonly cart: RecordOf<typeof app.buckets.market, "cart/"> | undefined;
   readonly note: string | undefined;
   readonly onTake: (id: string, count: number) => void;
   readonly onNote: (text: string) => void;

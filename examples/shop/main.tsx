@@ -2,20 +2,18 @@
 
 import { useEffect } from "react";
 import { createRoot } from "react-dom/client";
-import type { Counter, MapOf, Register } from "starlingdb/client";
+import type { KeysOf } from "starlingdb/app";
 import { type Bucket, connect } from "starlingdb/client";
 import { useRecords } from "starlingdb/client/react";
 import { openStage } from "../stage.ts";
 import { ProductList } from "./product-list.tsx";
 import { FIRST_DELIVERY } from "./products.ts";
+import app from "./starling.config.ts";
 
-interface Shop {
-  [product: `product/${string}`]: MapOf<{ name: Register<string>; price: Register<number>; stock: Counter }>;
-  cart: MapOf<{ [product: string]: Counter }>;
-}
+type Shop = KeysOf<typeof app.buckets.shop>;
 
 const stage = await openStage();
-const shops = stage.sides.map(({ url }) => connect({ nodes: [url] }).bucket<Shop>("shop"));
+const shops = stage.sides.map(({ url }) => connect({ nodes: [url] }).bucket(app.buckets.shop));
 if (shops[0]) await deliver(shops[0]);
 const seen = ["", ""];
 for (const [at, shop] of shops.entries()) {
@@ -44,7 +42,7 @@ function compare(at: number, records: string): void {
 
 function Counterside({ shop, onSeen }: { shop: Bucket<Shop>; onSeen: (records: string) => void }) {
   const { records, isLive } = useRecords(shop);
-  const cart = records.get("cart") ?? {};
+  const cart = records.get("shared-cart") ?? {};
   const products = FIRST_DELIVERY.flatMap(({ id }) => {
     const { name, price = 0, stock = 0 } = records.get(`product/${id}`) ?? {};
     return name ? [{ id, name, price, stock, wanted: Math.max(0, cart[id] ?? 0) }] : [];
@@ -57,7 +55,7 @@ function Counterside({ shop, onSeen }: { shop: Bucket<Shop>; onSeen: (records: s
   // Counters add up what both sides do, in whichever order it arrives.
   const take = (id: string, count: number): void => {
     void shop.edit((at) => {
-      at("cart")[id]?.increment(count);
+      at("shared-cart")[id]?.increment(count);
       at(`product/${id}`).stock.decrement(count);
     });
   };

@@ -2,16 +2,16 @@
 
 import { createRoot } from "react-dom/client";
 import { connect, openOffline } from "starlingdb/client/offline";
+import { prepareCluster } from "../cluster.ts";
 import { connectSwitch, findPlaces, switchedFetch, tokensOf } from "../session.ts";
 import { elementOf, say } from "../stage.ts";
 import { TextForm } from "../text-form.tsx";
-import { BUCKET, prepareCluster } from "./cluster.ts";
 import { Device } from "./device.tsx";
-import type { Teams } from "./records.ts";
+import app from "./starling.config.ts";
 
 const { regions, issuer } = await findPlaces();
 try {
-  await prepareCluster();
+  await prepareCluster(app);
   await Promise.all([showDevice(0, "ada", switchedFetch), showDevice(1, "bob", (url, init) => fetch(url, init))]);
   connectSwitch().disabled = false;
   say("Sign in under any names: the issuer of this cluster is for trials, and asks for no password.");
@@ -32,7 +32,7 @@ async function showDevice(side: number, suggested: string, send: typeof fetch): 
     }
     localStorage.setItem(item, person);
     const starling = connect({ nodes: [url], token: tokensOf(issuer, person, send), fetch: send });
-    const copy = await openOffline(starling.bucket<Teams>(BUCKET), { person });
+    const copy = await openOffline(starling.bucket(app.buckets.teams), { person });
     root.render(<Device copy={copy} person={person} onSignOut={() => void show(null)} />);
   };
   await show(localStorage.getItem(item));

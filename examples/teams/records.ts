@@ -1,12 +1,8 @@
-import type { Attachment, MapOf, Register, SetOf } from "starlingdb/client";
+import type { KeysOf } from "starlingdb/app";
+import type app from "./starling.config.ts";
 
+export type Teams = KeysOf<typeof app.buckets.teams>;
 export type SightingKey = `sightings/${string}`;
 
-/** A team has the name of its founder. */
-export interface Teams {
-  [members: `members/${string}`]: SetOf<string>;
-  [sighting: SightingKey]: MapOf<{ author: Register<string>; species: Register<string>; photo: Attachment }>;
-}
-
-/** Tells the person why an edit was not taken. */
+/** Shows the user why an edit failed. */
 export type Report = (edit: Promise<void>) => void;

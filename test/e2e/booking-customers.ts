@@ -1,5 +1,6 @@
 import { randomUUID } from "node:crypto";
 import { type Bookings, cancel, confirm, hold, release } from "../../examples/booking/bookings.ts";
+import app from "../../examples/booking/starling.config.ts";
 import { type Bucket, connect, type Starling, StarlingError } from "../../src/client/index.ts";
 import type { Rng } from "../../src/core/kernel/rng.ts";
 import type { RealNode } from "./cluster.ts";
@@ -76,7 +77,7 @@ export class Customers {
     // In turn: a worker in a region that is cut off mails only what is booked there, and the test waits for such a mail.
     const at = this.#begun++ % this.#regions.length;
     // Each customer has a session.
-    const all = this.#regions.map((region) => region.withSession().bucket<Bookings>("bookings"));
+    const all = this.#regions.map((region) => region.withSession().bucket(app.buckets.bookings));
     const regions = [...all.slice(at), ...all.slice(0, at)];
     const ask: Ask = (what) => surely(regions, what, () => this.counts.triedAgain++);
     // A region that was started while it is cut off sells nothing until it is joined again.
@@ -107,7 +108,7 @@ export class Customers {
 
   /** Once all nodes have the same: what nobody wants any more is given back for sure. */
   async settle(): Promise<void> {
-    const bookings = this.#regions.map((region) => region.withSession().bucket<Bookings>("bookings"));
+    const bookings = this.#regions.map((region) => region.withSession().bucket(app.buckets.bookings));
     for (const id of this.#givenUp) await surely(bookings, (at) => release(at, id));
   }
 

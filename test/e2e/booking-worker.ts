@@ -28,7 +28,12 @@ export class MailWorker {
       cwd: ROOT,
       input: join(ROOT, "examples/booking/main.ts"),
       platform: "node",
-      resolve: { alias: { "starlingdb/client": join(ROOT, "src/client/index.ts") } },
+      resolve: {
+        alias: {
+          "starlingdb/app": join(ROOT, "src/client/app/index.ts"),
+          "starlingdb/client": join(ROOT, "src/client/index.ts"),
+        },
+      },
       output: { file: worker.#program, format: "esm" },
     });
     return worker;

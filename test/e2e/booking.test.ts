@@ -1,5 +1,6 @@
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { type Bookings, openDay } from "../../examples/booking/bookings.ts";
+import { openDay } from "../../examples/booking/bookings.ts";
+import app from "../../examples/booking/starling.config.ts";
 import { connect } from "../../src/client/index.ts";
 import { seededRng } from "../../src/core/kernel/rng.ts";
 import { SEED } from "../seed.ts";
@@ -64,7 +65,7 @@ const FAULTS: Readonly<Record<number, () => Promise<void>>> = {
 
 test(`bookings through cuts and kills (seed ${SEED})`, { timeout: 600_000 + 1_000 * BOOKINGS }, async () => {
   const startedMs = performance.now();
-  const regions = regionsOf(cluster.nodes).map((region) => region.bucket<Bookings>("bookings"));
+  const regions = regionsOf(cluster.nodes).map((region) => region.bucket(app.buckets.bookings));
   for (const day of days) await surely(regions, (bookings) => openDay(bookings, day, PLACES));
   const customers = new Customers(cluster.nodes, days, seededRng(SEED));
   worker.start();
@@ -119,7 +120,7 @@ async function makePart(customers: Customers, part: number): Promise<number> {
 async function expectExact({ sold }: Customers): Promise<void> {
   // Each asks its own node alone.
   const regions = cluster.nodes.map(({ url }) =>
-    connect({ nodes: [url], timeoutMs: 60_000 }).bucket<Bookings>("bookings"),
+    connect({ nodes: [url], timeoutMs: 60_000 }).bucket(app.buckets.bookings),
   );
   const left = new Map(days.map((day) => [`day/${day}` as const, PLACES]));
   for (const { day, places } of sold) left.set(`day/${day}`, (left.get(`day/${day}`) ?? 0) - places);

@@ -44,6 +44,7 @@ describe.skipIf(CHROMIUM === "")("in a browser (skipped without chromium)", () =
   });
 
   const open = (path: string): Promise<unknown> => page.goto(`${cluster?.urls[0]}${path}`);
+  const hasLoadedZod = (): Promise<boolean> => page.evaluate(() => "__zod_globalRegistry" in globalThis);
   const status = (): Promise<string | null> => page.textContent("#status");
   const cut = async (): Promise<void> => {
     await page.click("#cut");
@@ -67,6 +68,7 @@ describe.skipIf(CHROMIUM === "")("in a browser (skipped without chromium)", () =
       await page.keyboard.type(text);
     };
     await open("/examples/");
+    expect(await hasLoadedZod()).toBe(false);
     await expect.poll(() => textOf(1), SLOW).toContain("A day by the sea");
     await write(0, "tea for two\n");
     await expect.poll(() => textOf(1), SLOW).toContain("tea for two");
@@ -92,6 +94,7 @@ describe.skipIf(CHROMIUM === "")("in a browser (skipped without chromium)", () =
       page.locator(`#side-${at} li`, { hasText: name }).innerText();
     const take = (at: number, name: string): Promise<void> => page.click(`#side-${at} [aria-label="One ${name} more"]`);
     await open("/examples/shop");
+    expect(await hasLoadedZod()).toBe(true);
     await take(0, "Nest box");
     await expect.poll(() => side(1, "Nest box"), SLOW).toMatch(/4 left\s+−\s+1\s+\+/);
     await cut();

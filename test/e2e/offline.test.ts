@@ -297,7 +297,7 @@ describe.skipIf(CHROMIUM === "")("offline in a browser (skipped without chromium
     await text("#status").toBe("Offline: 4 changes wait for a connection.");
     // Once it has a number, an edit is on the disk; a read of the queue waits for that.
     await page.evaluate(`indexedDB.databases().then((all) => new Promise((resolve) => {
-      indexedDB.open(all.find(({ name }) => /"ada","shop"/.test(name)).name).onsuccess = ({ target }) => {
+      indexedDB.open(all.find(({ name }) => /"ada","market"/.test(name)).name).onsuccess = ({ target }) => {
         target.result.transaction("queue").objectStore("queue").count().onsuccess = resolve;
       };
     })).then(() => {})`);
@@ -310,13 +310,13 @@ describe.skipIf(CHROMIUM === "")("offline in a browser (skipped without chromium
     await take(1, "Nest box");
     await note(1, "leave it next door");
     await text("#side-1").toMatch(/Nest box\s+€ 24.00 · none left/);
-    await expect.poll(() => at("eu", "shop").at("cart/ada/note").get(), SLOW).toBe("leave it next door");
+    await expect.poll(() => at("eu", "market").at("note/ada").get(), SLOW).toBe("leave it next door");
     await page.click("#cut");
     await text("#side-0 .refused").toMatch(/^Nest box: sold out while you were away/);
     await text("#side-0 .conflict").toMatch(/(?=.*ring twice)(?=.*leave it next door)/s);
-    await expect.poll(() => at("us", "shop").at("cart/ada/items").get(), SLOW).toEqual({ seed: 1, box: 1, guide: 1 });
+    await expect.poll(() => at("us", "market").at("cart/ada").get(), SLOW).toEqual({ seed: 1, box: 1, guide: 1 });
     await page.click(".conflict >> text=next door");
-    const notes = async (): Promise<unknown> => (await at("us", "shop").at("cart/ada/note").read()).siblings;
+    const notes = async (): Promise<unknown> => (await at("us", "market").at("note/ada").read()).siblings;
     await expect.poll(notes, SLOW).toEqual(["leave it next door"]);
     await text("#status").toBe("Connected: all changes have arrived.");
   });

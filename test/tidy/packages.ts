@@ -168,6 +168,7 @@ export const PACKAGES: Readonly<Record<string, Package>> = {
       "test/runtime/transport/rpc.test.ts",
       "test/db/schemas/compile.test.ts",
       "test/client/app",
+      "examples",
       "src/replica/sync/messages.ts",
       "src/replica/relay/messages.ts",
       "src/cluster/followers/member-feed.ts",

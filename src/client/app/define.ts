@@ -2,6 +2,7 @@
 
 import type { DeclaredBucket } from "../codec.ts";
 import { isObject } from "../places.ts";
+import type { ValueOf } from "../types.ts";
 import { columnsOf } from "./columns.ts";
 import type { BucketConfiguration, Configuration, TableConfiguration } from "./configuration.ts";
 import { jsonSchemaOf } from "./json-schema.ts";
@@ -37,6 +38,9 @@ type KeysOfDeclared<B> = B extends { readonly records: infer R }
 
 /** The type of a declared bucket's keys, for `Bucket<…>` and `Offline<…>`: `KeysOf<typeof app.buckets.shop>`. */
 export type KeysOf<B> = B extends DeclaredBucket<infer S> ? S : never;
+
+/** What a read returns for the records under a declared prefix: `RecordOf<typeof app.buckets.shop, "product/">`. */
+export type RecordOf<B, Prefix extends keyof KeysOf<B>> = ValueOf<KeysOf<B>[Prefix]>;
 
 /** Declares an application. Throws a DeclarationError for a mistake in `records`; `starling apply` checks the rest. */
 export function defineApp<const D extends Declaration>(declaration: D): App<D> {

@@ -8,6 +8,7 @@ export {
   type Declaration,
   defineApp,
   type KeysOf,
+  type RecordOf,
   type TableDeclaration,
 } from "./define.ts";
 export { counter, file, flag, hold, type Kind, map, mapOf, setOf, storedAs, type TypeOf } from "./kinds.ts";

@@ -1,5 +1,5 @@
 import { expect, expectTypeOf, test } from "vitest";
-import type { App, DeclaredBucket } from "../../../src/client/app/index.ts";
+import type { App, DeclaredBucket, RecordOf } from "../../../src/client/app/index.ts";
 import { connect } from "../../../src/client/index.ts";
 import { openOn } from "../../../src/client/offline/offline.ts";
 import type { Offline } from "../../../src/client/offline/types.ts";
@@ -49,7 +49,11 @@ test("each read of the online client has the names in code and the defaults, and
   expect(await (await kit.node.call("GET", "/v1/kv/shop/order/2")).json()).toEqual({ title: "Roof", assignee: "ada" });
   expect(await shop.at("order/3").get()).toBeUndefined();
 
-  type Order = NonNullable<typeof edited>;
+  type Order = RecordOf<typeof V2.buckets.shop, "order/">;
+  expectTypeOf(edited).toEqualTypeOf<Order | undefined>();
+  expectTypeOf<RecordOf<typeof V2.buckets.shop, "stock/">>().toEqualTypeOf<number>();
+  // @ts-expect-error: the prefix is not declared
+  expectTypeOf<RecordOf<typeof V2.buckets.shop, "orders/">>();
   expectTypeOf<Order["priority"]>().toEqualTypeOf<"low" | "normal">();
   expectTypeOf<Order["title"]>().toEqualTypeOf<string | undefined>();
   expectTypeOf<Order["tags"]>().toEqualTypeOf<readonly string[]>();
