@@ -7,21 +7,24 @@ import { promisify } from "node:util";
 import { gzipSync } from "node:zlib";
 import { build } from "rolldown";
 import { afterAll, beforeAll, expect, test } from "vitest";
+import { type ServedIssuer, serveTrialIssuer } from "../../src/cli/demo/trial-issuer.ts";
 import { freePorts, RealCluster } from "./cluster.ts";
-import { starlingNow } from "./command.ts";
+import { starlingWith } from "./command.ts";
 
-// docs/start/first-application.md, as its reader would follow it: all pieces one after the other in one program.
-// Also the Python program of docs/build/http.md.
+// Runs the examples of docs/start/first-application.md and docs/build/declaration.md as a reader would, one after the other in one
+// program. Also runs the Python program of docs/build/http.md.
 
 const ROOT = fileURLToPath(new URL("../..", import.meta.url));
-const PAGE = readFileSync(join(ROOT, "docs/start/first-application.md"), "utf8");
+const read = (path: string): string => readFileSync(join(ROOT, path), "utf8");
 const CLIENT = {
+  "starlingdb/app": join(ROOT, "src/client/app/index.ts"),
   "starlingdb/client/query": join(ROOT, "src/client/query.ts"),
   "starlingdb/client/react": join(ROOT, "src/client/react.ts"),
   "starlingdb/client": join(ROOT, "src/client/index.ts"),
 };
 
 let cluster: RealCluster;
+let trial: ServedIssuer;
 let folder = "";
 
 beforeAll(async () => {
@@ -32,27 +35,29 @@ beforeAll(async () => {
   cluster = await RealCluster.make(["eu", "us"], { secured: false });
   await cluster.startAll();
   await cluster.founded();
+  trial = await serveTrialIssuer(0, "applications");
 });
 afterAll(async () => {
   await cluster.stopAll();
+  await trial.close();
   rmSync(folder, { recursive: true, force: true });
 });
 
-/** The page's program, with the cluster's addresses in place of those of `npm start`. */
-function writeProgram(): string {
-  const pieces = [...PAGE.matchAll(/^```[jt]sx?\n(.*?)^```$/gms)].map(([, code = ""]) => code);
-  const end = `import { renderToString } from "react-dom/server";\nconsole.log(renderToString(<Shelf />)); // <p>One moment …</p>\n`;
-  const program = [...pieces, end]
-    .join("\n")
+/** Writes the page's first example as its declaration, and the others as one program, with this test's addresses. */
+function writeProject(name: string, page: string, end = ""): { config: string; source: string } {
+  const local = page
     .replaceAll("http://127.0.0.1:7001", cluster.node("eu").url)
-    .replaceAll("http://127.0.0.1:7011", cluster.node("us").url);
-  const path = join(folder, "shop.tsx");
-  writeFileSync(path, program);
-  return path;
+    .replaceAll("http://127.0.0.1:7011", cluster.node("us").url)
+    .replaceAll("https://login.example.com/", trial.issuer.url);
+  const [declaration = "", ...pieces] = [...local.matchAll(/^```[jt]sx?\n(.*?)^```$/gms)].map(([, code = ""]) => code);
+  mkdirSync(join(folder, name));
+  const [config, source] = [join(folder, name, "starling.config.ts"), join(folder, name, "program.tsx")];
+  writeFileSync(config, declaration);
+  writeFileSync(source, [...pieces, end].join("\n"));
+  return { config, source };
 }
 
-test("each piece of the guide has right types, runs, and prints what stands behind it", async () => {
-  const source = writeProgram();
+function typeErrors(): string {
   const settings = {
     extends: "../../tsconfig.json",
     compilerOptions: {
@@ -64,30 +69,51 @@ test("each piece of the guide has right types, runs, and prints what stands behi
       jsx: "react-jsx",
       paths: Object.fromEntries(Object.entries(CLIENT).map(([name, path]) => [name, [path]])),
     },
-    files: ["shop.tsx"],
+    files: [],
+    include: ["*/program.tsx"],
     references: [],
   };
   writeFileSync(join(folder, "tsconfig.json"), JSON.stringify(settings));
   const tsc = join(ROOT, "node_modules/typescript/bin/tsc");
-  expect(spawnSync(process.execPath, [tsc, "-p", folder], { encoding: "utf8" }).stdout).toBe("");
+  return spawnSync(process.execPath, [tsc, "-p", folder], { encoding: "utf8" }).stdout;
+}
 
-  const [, declaration = ""] = /^npx starling (table set .*)$/m.exec(PAGE) ?? [];
-  expect(starlingNow({ STARLING_NODE: cluster.node("eu").url }, declaration.split(" ")).code).toBe(0);
-  const file = join(folder, "shop.mjs");
+/** Returns the path of the bundle. */
+async function bundle(input: string): Promise<string> {
+  const file = input.replace(/\.tsx?$/, ".mjs");
   await build({
     cwd: ROOT,
-    input: source,
+    input,
     platform: "node",
-    external: [/^react/],
+    external: [/^react/, "zod"],
     resolve: { alias: CLIENT },
     output: { file, format: "esm" },
   });
-  const { stdout, stderr } = spawnSync(process.execPath, [file], { encoding: "utf8", timeout: 60_000 });
-  const promised = [...readFileSync(source, "utf8").matchAll(/console\.log\(.*\); \/\/ (.*)$/gm)].map(
-    ([, line]) => line,
-  );
-  expect({ stderr, printed: stdout.trimEnd().split("\n") }).toEqual({ stderr: "", printed: promised });
-  expect(promised.length).toBeGreaterThan(6);
+  return file;
+}
+
+test("the examples of the tutorial and of the declaration's guide compile, and print what their comments say", async () => {
+  const render = `import { renderToString } from "react-dom/server";\nconsole.log(renderToString(<Shelf />)); // <p>One moment …</p>\n`;
+  // The guide's later examples are fragments.
+  const [guide = ""] = read("docs/build/declaration.md").split("## Rename a field");
+  const projects = [
+    writeProject("tutorial", read("docs/start/first-application.md"), render),
+    writeProject("guide", guide),
+  ];
+  expect(typeErrors()).toBe("");
+  for (const { config, source } of projects) {
+    const applied = await starlingWith(
+      { STARLING_NODE: cluster.node("eu").url },
+      ["apply", await bundle(config)],
+      60_000,
+    );
+    expect(applied).toMatchObject({ code: 0 });
+    const { stdout, stderr } = await promisify(execFile)(process.execPath, [await bundle(source)], { timeout: 60_000 });
+    const promised = [...readFileSync(source, "utf8").matchAll(/console\.log\(.*\); \/\/ (.*)$/gm)].map(
+      ([, line]) => line,
+    );
+    expect({ stderr, printed: stdout.trimEnd().split("\n") }).toEqual({ stderr: "", printed: promised });
+  }
 });
 
 test("the client's bundle has not grown by accident", async () => {
@@ -108,7 +134,7 @@ test("the client's bundle has not grown by accident", async () => {
 
 /** Runs the Python program of docs/build/http.md in a bucket of its own, and compares its output with the page. */
 async function checkPythonExample(firstNode: string, bucket: string): Promise<void> {
-  const page = readFileSync(join(ROOT, "docs/build/http.md"), "utf8");
+  const page = read("docs/build/http.md");
   const [, code = "", output] = /^```python\n(.*?)^```$.*?^```text\n(.*?)^```$/ms.exec(page) ?? [];
   const program = code
     .replace("http://127.0.0.1:7001", firstNode)

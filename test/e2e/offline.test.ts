@@ -1,4 +1,4 @@
-import { existsSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import type { BrowserContext, Page } from "playwright-core";
@@ -319,51 +319,6 @@ describe.skipIf(CHROMIUM === "")("offline in a browser (skipped without chromium
     const notes = async (): Promise<unknown> => (await at("us", "market").at("note/ada").read()).siblings;
     await expect.poll(notes, SLOW).toEqual(["leave it next door"]);
     await text("#status").toBe("Connected: all changes have arrived.");
-  });
-
-  test("the application of the tutorial signs in, and works without a network", async () => {
-    const files = new Map(
-      [
-        ...readFileSync(beside("../../docs/start/offline-application.md"), "utf8").matchAll(
-          /^`([\w./]+)`.*?\n\n```\w+\n(.*?)^```$/gms,
-        ),
-      ].map(([, name = "", code = ""]) => [name, code]),
-    );
-    const one = await way("eu");
-    // Inside the checkout, where its packages are found.
-    const source = beside(`../../dist/tutorial-${process.pid}.tsx`);
-    const code = files.get("app.tsx") ?? "";
-    writeFileSync(
-      source,
-      code.replaceAll(/http:\/\/127.0.0.1:70[01]1/g, one.url).replace("http://127.0.0.1:7010", trial.issuer.url),
-    );
-    const app = await serveFiles({
-      "/": files.get("www/index.html") ?? "",
-      "/sw.js": files.get("www/sw.js") ?? "",
-      "/app.js": await bundled(source).finally(() => rmSync(source)),
-    });
-    const grants = [{ verb: "write", bucketPrefix: "lists", keyPattern: "{sub}/" }];
-    expect((await fetch(`${urlOf("eu")}/v1/roles/customer`, json("PUT", { grants }))).ok).toBe(true);
-    const page = await browser.newPage();
-    page.setDefaultTimeout(SLOW.timeout);
-    const enter = async (field: string, words: string): Promise<void> => {
-      await page.fill(`[placeholder="${field}"]`, words);
-      await page.keyboard.press("Enter");
-    };
-    await page.goto(app.url);
-    await enter("Your name", "eve");
-    await expect.poll(() => page.innerText("body").catch(String), SLOW).toContain("live, 0 unsent");
-    await page.evaluate("navigator.serviceWorker.ready.then(() => {})");
-    one.cut();
-    app.close();
-    await page.reload();
-    await enter("What to buy", "tea");
-    await expect.poll(() => page.innerText("body"), SLOW).toMatch(/offline, 1 unsent.*tea/s);
-    one.heal();
-    await page.evaluate(`dispatchEvent(new Event("online"))`);
-    await expect
-      .poll(async () => (await fetch(`${urlOf("us")}/v1/kv/lists?prefix=eve/&values`)).text(), SLOW)
-      .toContain('"tea"');
   });
 
   test("after restarts of its node, a device goes on without a new copy", async () => {

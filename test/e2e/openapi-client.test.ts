@@ -92,7 +92,6 @@ test("a client that openapi-typescript generates compiles the manual's example r
       "docs/protocols/services.md: not the main API: http://127.0.0.1:8500/v1/agent/check/pass/service:web-1",
       "docs/protocols/services.md: not the main API: http://127.0.0.1:8500/v1/health/service/web",
       "docs/start/coming-from.md: not the main API: http://HOST:5984/DB/_all_docs",
-      "docs/start/offline-application.md: a program computes the request of fetch()",
     ]
   `);
 });
