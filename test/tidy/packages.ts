@@ -179,6 +179,7 @@ export const PACKAGES: Readonly<Record<string, Package>> = {
       "test/db/schemas/compile.test.ts",
       "test/client/app",
       "examples",
+      "test/e2e/testing.test.ts",
       "src/replica/sync/messages.ts",
       "src/replica/relay/messages.ts",
       "src/cluster/followers/member-feed.ts",
