@@ -47,8 +47,8 @@ export const BY_FOLDER: Readonly<Record<string, readonly string[]>> = {
   "src/runtime": ["faults-network", "ports", "reload", "socket-thread", "traces"],
   "src/security": ["audit", "persons", "secure", "tokens"],
   "src/storage": ["damage", "faults-full", "faults-io", "faults-torn", "node-sqlite"],
-  "src/testing": ["new-project", "testing"],
-  template: ["new-project"],
+  "src/testing": ["new-project", "offline-tutorial", "testing"],
+  template: ["new-project", "offline-tutorial"],
 };
 
 /** The other files are dealt into this many shares of about equal cost, and the seed chooses one share. */
