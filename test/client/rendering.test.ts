@@ -3,13 +3,14 @@ import { createRoot } from "react-dom/client";
 import { renderToString } from "react-dom/server";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { connect, type Options } from "../../src/client/index.ts";
+import { openOffline } from "../../src/client/offline/index.ts";
 import { useEntries, useOffline, useSync } from "../../src/client/offline/react.ts";
 import { select } from "../../src/client/offline/select.ts";
 import { preload } from "../../src/client/preload.ts";
 import { useQuery, useRecord, useRecords } from "../../src/client/react.ts";
 import { withPersons } from "../security/oidc/persons.ts";
 import { type Copy, deviceKit, type Shop } from "./offline/kit.ts";
-import { lasting, recording, row, snapshot } from "./recording.ts";
+import { lasting, ofNode, recording, row, snapshot } from "./recording.ts";
 import { served } from "./served.ts";
 
 // Selections, and hooks on a server.
@@ -129,4 +130,21 @@ test("a query shows its initial rows on the server, and until its own have come"
   expect(renderToString(component(use))).toBe("2");
   const seen = mounted(use);
   await expect.poll(() => [...new Set(seen)]).toEqual(["2", "3"]);
+});
+
+test("one online client serves both a query and a local store", async () => {
+  const kit = await deviceKit();
+  await kit.shop.at("note/a").set("stored");
+  // The kit's node runs no statements.
+  const fetch: Options["fetch"] = async (url, init) => {
+    const path = String(url).slice("http://eu".length);
+    if (path.startsWith("/v1/query")) return ofNode(lasting(snapshot(row("cup", 3))));
+    return kit.node.call(init?.method ?? "GET", path, init);
+  };
+  const starling = connect({ nodes: ["http://eu"], fetch });
+  const storage = { open: async () => kit.device.tab(), names: async () => [] };
+  const copy = await openOffline(starling.bucket<Shop>("shop"), { person: "ada", storage });
+  onTestFinished(() => copy.close());
+  const seen = mounted(() => `${useQuery(starling, "SELECT").rows[0]?.stock} ${useOffline(copy, "note/a").value}`);
+  await expect.poll(() => seen.at(-1)).toBe("3 stored");
 });

@@ -192,3 +192,10 @@ test("a key that is no text is refused by name", async () => {
   expect(record.shown.error).toMatchObject({ slug: "bad-key" });
   await expect(record.set("text")).rejects.toMatchObject({ slug: "bad-key" });
 });
+
+test("a copy has the key and the library of a document, but not its content", async () => {
+  const kit = await deviceKit();
+  await kit.node.call("PUT", "/v1/documents/shop/note/1", { headers: { "content-type": "text/plain" }, body: "words" });
+  const copy = await kit.opened();
+  expect(copy.entries()).toEqual([["note/1", { engine: "yjs" }]]);
+});
