@@ -29,6 +29,8 @@ export type AskForUpload = (
  *  smaller than what the link carries between two breaks. A link that doesn't break gets whole parts. */
 export class Pace {
   bytes: number;
+  /** How many requests have arrived. */
+  successes = 0;
   #growth = 2;
 
   /** @param isResumed an earlier run of the application may have failed at this upload, so the first request is small */
@@ -37,6 +39,7 @@ export class Pace {
   }
 
   succeeded(): void {
+    this.successes++;
     this.bytes = Math.min(PART_BYTES, Math.ceil(this.bytes * this.#growth));
   }
 

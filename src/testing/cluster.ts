@@ -7,7 +7,7 @@ import { NodeClient } from "../cli/framework/http-client.ts";
 import type { Configuration } from "../client/app/configuration.ts";
 import type { DeclaredBucket } from "../client/codec.ts";
 import { connect, type Starling } from "../client/index.ts";
-import { makeTurns } from "../client/offline/storage/turns.ts";
+import { makeTurns } from "../client/offline/turns.ts";
 import { Device, type Owner, REQUEST_MS } from "./device.ts";
 import { checkOptions, checkRegion, configurationOf, isObject, REGIONS } from "./options.ts";
 import { Processes } from "./processes.ts";

@@ -2,7 +2,7 @@
 
 import { isObject } from "../places.ts";
 import type { ValueSchema } from "./kinds.ts";
-import { DeclarationError, placeIn, type Shape } from "./shape.ts";
+import { DeclarationError, defaultOf, placeIn, type Shape } from "./shape.ts";
 
 type JsonSchema = Readonly<Record<string, unknown>>;
 
@@ -31,10 +31,11 @@ export function jsonSchemaOf(shape: Shape, place: string): JsonSchema {
     }
     case "map": {
       const required = shape.fields.filter((field) => field.shape.type === "register" && field.shape.isRequired);
-      const properties = shape.fields.map((field) => [
-        field.stored,
-        jsonSchemaOf(field.shape, placeIn(place, field.name)),
-      ]);
+      const properties = shape.fields.map((field) => {
+        const [schema, fallback] = [jsonSchemaOf(field.shape, placeIn(place, field.name)), defaultOf(field.shape)];
+        // Nodes ignore a default, but the console shows it.
+        return [field.stored, fallback === undefined ? schema : { ...schema, default: fallback }];
+      });
       return {
         type: "object",
         ...(required.length > 0 && { required: required.map(({ stored }) => stored) }),
@@ -49,7 +50,10 @@ export function jsonSchemaOf(shape: Shape, place: string): JsonSchema {
 export function valueSchemaOf(schema: ValueSchema, place: string): JsonSchema {
   let derived: JsonSchema;
   try {
-    derived = schema["~standard"].jsonSchema.output({ target: "draft-2020-12" }) as JsonSchema;
+    derived = schema["~standard"].jsonSchema.output({
+      target: "draft-2020-12",
+      libraryOptions: { override: checkFlags },
+    }) as JsonSchema;
   } catch (error) {
     throw new DeclarationError(
       place,
@@ -64,7 +68,19 @@ export function valueSchemaOf(schema: ValueSchema, place: string): JsonSchema {
       place,
       "a default inside a JSON value would be missing from the values that are stored already: make it a field of map({ … })",
     );
-  return "default" in derived ? { ...inside, default: derived.default } : inside;
+  return inside;
+}
+
+/** Zod calls this for each part of a schema. It would drop the flags, and nodes would refuse what the client accepts. */
+function checkFlags({ zodSchema }: { readonly zodSchema: ZodPart }): void {
+  for (const { _zod } of [zodSchema, ...(zodSchema._zod.def.checks ?? [])])
+    if (/[ims]/.test(_zod.def.pattern?.flags ?? ""))
+      throw new Error(`write ${_zod.def.pattern} without the flags i, m and s`);
+}
+
+/** A schema or a check, as Zod describes it to libraries. */
+interface ZodPart {
+  readonly _zod: { readonly def: { readonly pattern?: RegExp; readonly checks?: readonly ZodPart[] } };
 }
 
 /** The keywords whose values are data, and not schemas. */

@@ -6,7 +6,12 @@ import type { Attachment, Counter, Flag, Hold, Register, SetOf } from "../types.
 export interface ValueSchema<V = unknown> {
   readonly "~standard": {
     readonly validate: (value: unknown) => Validated | Promise<unknown>;
-    readonly jsonSchema: { readonly output: (options: { readonly target: "draft-2020-12" }) => object };
+    readonly jsonSchema: {
+      readonly output: (options: {
+        readonly target: "draft-2020-12";
+        readonly libraryOptions: Record<string, unknown>;
+      }) => object;
+    };
     readonly types?: { readonly input: unknown; readonly output: V } | undefined;
   };
 }

@@ -136,6 +136,7 @@ export class Leader {
   async #connect(node: string, wasRefused: boolean): Promise<unknown> {
     const end = new AbortController();
     this.#end = end;
+    const { uploadProgress } = this.#sender;
     let sending: Promise<void> | undefined;
     try {
       await this.#follow(await this.#link.to(node, end, wasRefused), end, () => {
@@ -157,6 +158,10 @@ export class Leader {
     this.#wake?.();
     if (!sending) this.#whyStuck = undefined;
     await sending;
+    // A link that breaks during an upload is weak, but works. Only this node has the pieces, so the upload continues there,
+    // without a backoff.
+    if (this.#sender.uploadProgress > uploadProgress && this.#failures >= 0)
+      this.#failures = this.#link.nodes.indexOf(node) - 1;
     return end.signal.reason;
   }
 

@@ -59,6 +59,11 @@ export class Sender {
     return this.#whyPaused;
   }
 
+  /** Grows whenever a piece of a file has arrived. */
+  get uploadProgress(): number {
+    return this.#pace?.successes ?? 0;
+  }
+
   /** Notes a node's response headers when its feed begins. */
   async begin(headers: Headers): Promise<void> {
     this.#headers = headers;

@@ -89,6 +89,7 @@ test.each([
   [{ "a/": map({ id: z.number().default(() => nextId++) }) }, '["a/"].id: a default is supplied at each read'],
   [{ "a/": map({ n: z.number().min(1).default(0) }) }, '["a/"].n: the default 0 is invalid'],
   [{ "a/": map({ v: z.object({ n: z.number().default(0) }) }) }, '["a/"].v: a default inside a JSON value'],
+  [{ "a/": map({ v: z.array(z.string().regex(/^a$/i)) }) }, "write /^a$/i without the flags"],
   [{ "a/": map({ v: z.json() }) }, "can't be recursive"],
   [{ "a/": map({ a: z.string(), b: storedAs("a", z.string()) }) }, '["a/"].b: the field a has the stored name a, too'],
   [{ "a/": map({ h: hold() }) }, '["a/"].h: a hold is a record of its own'],

@@ -18,5 +18,5 @@ test("the bundle of `connect` and `openOffline` has no dependency, and has not g
   expect([output.length, ...imports, ...moduleIds.filter((id) => !id.startsWith(folder))]).toEqual([1]);
   // This guards against accidents, such as a large import. When the entry outgrows it, set it to the
   // new size plus a tenth. Never shorten code to save bytes.
-  expect(gzipSync(code, { level: 9 }).length).toBeLessThanOrEqual(25_000);
+  expect(gzipSync(code, { level: 9 }).length).toBeLessThanOrEqual(28_500);
 });
