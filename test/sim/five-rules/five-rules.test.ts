@@ -3,8 +3,8 @@ import { seedsFor } from "../../seed.ts";
 import { runSchedule, UNFOCUSED_MAX } from "./random-schedule.ts";
 
 const SEEDS = [
-  // In seed 137, an edit names a part of a range.
-  ...seedsFor("five rules", { regression: [137], gate: 7, all: 14 }),
+  // In seed 137, an edit names a part of a range. In seed 182, a condition follows a reset that a delete has cancelled.
+  ...seedsFor("five rules", { regression: [137, 182], gate: 7, all: 14 }),
   ...seedsFor("five rules with a focus", { gate: 4, all: 10 }).map((seed) => UNFOCUSED_MAX + seed),
 ];
 

@@ -155,9 +155,11 @@ export function reasonsFor(
   const isStock = (one: Write): boolean => one.op.op === "restock";
   const isTaken = (one: Write): boolean => [...history].some((taking) => taking.write === one);
   const lacksStock = shown.some(isStock) && Boolean(view?.shown.some((one) => isStock(one) && !isTaken(one)));
+  // A record that only has a counter of 0 is absent if a concurrent delete has won over the reset.
+  const mayBeAbsent = shown.length === 0 || (shown.every((one) => one.op.op === "reset") && resetMeetsDelete(history));
   const wasLoss = (write.losses ?? 0) < losses;
   return {
-    absent: exactly(op.onlyIf && shown.length === 0),
+    absent: { must: Boolean(op.onlyIf) && shown.length === 0, may: Boolean(op.onlyIf) && mayBeAbsent },
     // A record that was created several times may count as another record.
     replaced: { must: Boolean(op.onlyIf) && isOther, may: Boolean(op.onlyIf) && (isOther || (meant?.size ?? 0) > 1) },
     changed: exactly(op.onlyIf && op.op === "delete" && !isAsShown),
