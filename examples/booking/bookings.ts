@@ -11,7 +11,7 @@ export type Booking = RecordOf<typeof app.buckets.bookings, "booking/">;
 /** Once for each day, and before anybody books: a region that has not heard of a day sells nothing of it. */
 export async function openDay(bookings: Bucket<Bookings>, day: string, places: number): Promise<void> {
   const options = { durable: "all", idempotencyKey: `open ${day}` } as const;
-  await bookings.at(`day/${day}`).edit((it) => it.keepWithin({ value: places, min: 0 }), options);
+  await bookings.at(`day/${day}`).edit((it) => it.keepWithin({ value: places }), options);
 }
 
 /** Nobody else gets these places for so long. What isn't confirmed by then is free again. @param id a new one for each booking */

@@ -6,7 +6,7 @@ export default defineApp({
     bookings: {
       records: {
         // How many places are free.
-        "day/": counter(),
+        "day/": counter({ min: 0 }),
         "hold/": hold(),
         // One JSON value, which is always replaced as a whole.
         "booking/": z.object({

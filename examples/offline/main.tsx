@@ -140,7 +140,7 @@ async function deliver(): Promise<void> {
   if (there.size > 0) return;
   await shop.edit(
     (at) => {
-      for (const { id, stock } of PRODUCTS) at(`stock/${id}`).keepWithin({ value: stock, min: 0 });
+      for (const { id, stock } of PRODUCTS) at(`stock/${id}`).keepWithin({ value: stock });
     },
     { idempotencyKey: "first delivery" },
   );

@@ -5,7 +5,7 @@ export default defineApp({
   buckets: {
     market: {
       records: {
-        "stock/": counter(),
+        "stock/": counter({ min: 0 }),
         // A counter for each product.
         "cart/": mapOf(counter()),
         "note/": z.string().max(200),

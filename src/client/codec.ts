@@ -8,11 +8,14 @@ import type { Path } from "./places.ts";
 /** Throws the error of an invalid edit. The client supplies this function, because each entry point has its own `StarlingError`. */
 export type Refuse = (message: string, slug: string, field: string) => never;
 
+/** A stored value before and after an edit. */
+export type Versions = readonly [before: unknown, after: unknown];
+
 export interface Codec {
   /** Checks the operations of an edit, and returns them with the stored names. */
   encodeOps(key: string, ops: readonly Op[], refuse: Refuse): readonly Op[];
-  /** Checks that the stored value of a record has its required fields. */
-  checkRequired(key: string, value: unknown, refuse: Refuse): void;
+  /** Checks that an edit leaves out no required field. */
+  checkRequired(key: string, versions: Versions, refuse: Refuse): void;
   /** Returns a stored value with the names in code, and with the defaults. */
   decode(key: string, value: unknown): unknown;
   decodeOps(key: string, ops: readonly Op[]): readonly Op[];

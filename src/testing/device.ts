@@ -1,5 +1,6 @@
 // A user's device: its storage, its connection, and the local store that is open on it.
 
+import { setMaxListeners } from "node:events";
 import type { DeclaredBucket } from "../client/codec.ts";
 import { connect, type Offline, openOffline } from "../client/offline/index.ts";
 import { storageOn } from "../client/offline/storage/index.ts";
@@ -108,6 +109,8 @@ export class Device {
     init?.signal?.throwIfAborted();
     const request = new AbortController();
     this.#requests.add(request);
+    // The client uses one signal for all requests of a connection.
+    if (init?.signal) setMaxListeners(0, init.signal);
     init?.signal?.addEventListener("abort", () => {
       this.#requests.delete(request);
       request.abort(init.signal?.reason);

@@ -30,6 +30,7 @@ export class Processes {
     });
     this.#supervisor.on("message", (report: Report) => {
       if ("exit" in report) this.exits.push(report.exit);
+      else if ("warning" in report) process.emitWarning(report.warning, "StarlingWarning");
       else if ("error" in report) this.#waiting?.reject(new Error(report.error));
       else this.#waiting?.resolve(report.result);
     });

@@ -10,6 +10,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { applyToDev } from "../cli/apply/apply-to-dev.ts";
+import { mistakeText } from "../cli/apply/mistakes.ts";
 import { checkPortsFree, type DevListener, portsOf, startDevCluster } from "../cli/demo/dev-cluster.ts";
 import { startDevIssuer } from "../cli/demo/dev-issuer.ts";
 import { type DevPlan, ensurePlan } from "../cli/demo/dev-plan.ts";
@@ -33,7 +34,11 @@ export interface ApplyRequest {
 }
 
 /** The start and each request get one `result` or `error`. `exit` describes a node that has ended by itself. */
-export type Report = { readonly result: Started | null } | { readonly error: string } | { readonly exit: string };
+export type Report =
+  | { readonly result: Started | null }
+  | { readonly error: string }
+  | { readonly exit: string }
+  | { readonly warning: string };
 
 function report(message: Report): void {
   // The callback swallows the error if the test has just closed the channel.
@@ -73,7 +78,10 @@ async function supervise(folder: string, ended: AbortSignal): Promise<void> {
   };
   const nodes = await startDevCluster(plan, join(PACKAGE_ROOT, "bin/starling.mjs"), listener, ended);
   process.on("message", ({ configuration, allowBreaking }: ApplyRequest) => {
-    applyToDev(plan, issuerUrl, configuration, { allowBreaking }).then(() => report({ result: null }), reportError);
+    applyToDev(plan, issuerUrl, configuration, { allowBreaking }).then(({ warnings }) => {
+      for (const warning of warnings) report({ warning: mistakeText(warning) });
+      report({ result: null });
+    }, reportError);
   });
   report({ result: { plan, issuerUrl } });
   if (!ended.aborted) await once(ended, "abort");

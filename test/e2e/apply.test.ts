@@ -123,6 +123,8 @@ test("starling dev applies starling.config.ts before it is ready, and after each
     buckets: expect.anything(),
     roles: { member: ["write:app/order/{sub}/"] },
   });
+  // The trial issuer also stands in for the declared issuers in `starling apply`.
+  expect(await starling("apply", "--check")).toMatchObject({ changes: [] });
   save("plain.mjs", 'console.log("hello"); export default await Promise.resolve({ roles: { other: ["read"] } });');
   expect(await starling("apply", "plain.mjs", "--dry-run")).toMatchObject({
     applied: false,

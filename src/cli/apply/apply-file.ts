@@ -4,7 +4,9 @@ import { type ConfirmOptions, confirm } from "../homes/home-confirm.ts";
 import { carryOut } from "./carry-out.ts";
 import { itemsOf } from "./check-configuration.ts";
 import { checkPlan, planFor } from "./check-plan.ts";
+import { devItemsOf } from "./dev-items.ts";
 import { countText, showPlan, viewOf } from "./differences.ts";
+import { ofKind } from "./items.ts";
 import { readCluster } from "./read-cluster.ts";
 import { inFile, readFile, textInFile } from "./read-file.ts";
 
@@ -24,7 +26,11 @@ export async function applyFile(context: Context, name: string, options: ApplyOp
   await inFile(file, async () => {
     const declared = itemsOf(file.configuration);
     const cluster = await readCluster(client);
-    const plan = planFor(declared, cluster, prune);
+    const trial = ofKind(cluster.items, "issuer").find(({ isOfDev }) => isOfDev);
+    const isReplaced = trial !== undefined && ofKind(declared, "issuer").length > 0;
+    if (isReplaced) out.note("this is a dev cluster, so its trial issuer stands in for the declared issuers");
+    const items = isReplaced ? devItemsOf(declared, trial.value.url, cluster.state).items : declared;
+    const plan = planFor(items, cluster, prune);
     const view = viewOf(plan);
     const report = (applied: boolean, summary: string): void =>
       out.result({ file: name, applied, ...view }, () => out.line(summary));

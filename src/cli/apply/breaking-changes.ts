@@ -1,8 +1,9 @@
+import { KIND_KEYWORD } from "../../client/app/configuration.ts";
 import { digitsOf, exactText } from "../framework/exact-json.ts";
 import { preview } from "../output/output.ts";
-import { pathOf, schemaIn } from "./items.ts";
+import { type ItemOf, ofKind, pathOf, placeOf, schemaIn } from "./items.ts";
 import { canonicalText, hasMembers, isSame, type Members } from "./json-values.ts";
-import type { Mistake } from "./mistakes.ts";
+import { type Mistake, placeText } from "./mistakes.ts";
 import { changesOf, type Plan } from "./plan.ts";
 
 // Finds the changes of a JSON Schema that refuse values which the old schema accepted. Old devices still send such values, and stored
@@ -11,8 +12,12 @@ import { changesOf, type Plan } from "./plan.ts";
 // Whether one schema includes another can't be decided in general. So a constraint that can't be compared counts as breaking if it is
 // new or different. A new optional field never counts, although an old schema without `additionalProperties` allowed any value there.
 
-/** The first schema of some keys breaks nothing that was promised, so it is never listed. */
 export function breakingChanges(plan: Plan): Mistake[] {
+  return [...narrowedSchemas(plan), ...abandonedRecords(plan)];
+}
+
+/** The first schema of some keys breaks nothing that was promised, so it is never listed. */
+function narrowedSchemas(plan: Plan): Mistake[] {
   return changesOf(plan, "schema").flatMap((change) => {
     const [old, next] = [plan.before, plan.after].map(
       (items) => schemaIn(items, change.name, change.prefix ?? "").schema,
@@ -20,6 +25,34 @@ export function breakingChanges(plan: Plan): Mistake[] {
     if (old === undefined || next === undefined) return [];
     return narrowings(old, next).map((problem) => ({ path: pathOf(change), problem }));
   });
+}
+
+/** Finds a renamed prefix: the file no longer declares its records, and takes the rights to them from a role. */
+function abandonedRecords(plan: Plan): Mistake[] {
+  const removed = changesOf(plan, "schema").flatMap((change) => (change.after ? [] : placeOf(change)));
+  const undeclared = new Set([...plan.kept.map(placeText), ...removed]);
+  return ofKind(plan.before, "schema")
+    .filter((schema) => kindOf(schema.value) && undeclared.has(placeOf(schema)))
+    .flatMap((schema) =>
+      changesOf(plan, "role")
+        .filter(({ before, after }) => after && hasRightTo(before, schema) && !hasRightTo(after, schema))
+        .map((role) => ({
+          path: pathOf(role),
+          problem: `this role loses its rights to ${schema.name}/${schema.prefix}, whose records are no longer declared. A prefix can't be renamed: keep the old one`,
+        })),
+    );
+}
+
+function hasRightTo(role: ItemOf<"role"> | undefined, { name, prefix = "" }: ItemOf<"schema">): boolean {
+  return (role?.value ?? []).some(({ bucketPrefix, keyPattern }) => {
+    if (keyPattern === undefined) return name.startsWith(bucketPrefix);
+    const [fixed = ""] = keyPattern.split("{");
+    return bucketPrefix === name && (fixed.startsWith(prefix) || prefix.startsWith(fixed));
+  });
+}
+
+function kindOf(schema: unknown): unknown {
+  return hasMembers(schema) ? schema[KIND_KEYWORD] : undefined;
 }
 
 /** Returns a sentence for each way in which `next` accepts less than `old`, with its remedy. */
@@ -85,6 +118,9 @@ class Comparison {
   compare(old: unknown, next: unknown, field: Field): string[] {
     const [oldText, nextText] = [canonicalText(old), canonicalText(next)];
     if (oldText === nextText && !oldText.includes('"$ref"')) return [];
+    const [oldKind, nextKind] = [kindOf(old), kindOf(next)];
+    if (oldKind && nextKind && oldKind !== nextKind)
+      return [`${subjectOf(field)} changes from a ${oldKind} to a ${nextKind}: keep it, and add a new field`];
     const pair = `${oldText} ${nextText}`;
     const isReference = pair.includes('"$ref"');
     const known = isReference ? this.#known.get(pair) : undefined;

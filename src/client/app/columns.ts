@@ -11,6 +11,7 @@ const COLUMN_TYPES: Readonly<Record<string, ColumnConfiguration["type"]>> = {
   number: "real",
   boolean: "boolean",
   counter: "integer",
+  "bounded counter": "integer",
   flag: "boolean",
 };
 

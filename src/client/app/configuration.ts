@@ -1,5 +1,9 @@
 // A cluster's configuration as plain data. `starling apply` reads it from YAML or JSON, or gets it from a declaration, and checks it.
 
+/** The annotation by which a derived schema names the kind of each value. In JSON, a flag looks like a boolean register, and a
+ *  set like an array. Nodes ignore the annotation, but `starling apply` notices when it changes. */
+export const KIND_KEYWORD = "x-starling-kind";
+
 export interface Configuration {
   readonly buckets?: Readonly<Record<string, BucketConfiguration>>;
   /** The rights of each role, written as for `starling role set`. */

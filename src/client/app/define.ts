@@ -5,9 +5,10 @@ import { isObject } from "../places.ts";
 import type { ValueOf } from "../types.ts";
 import { columnsOf } from "./columns.ts";
 import type { BucketConfiguration, Configuration, TableConfiguration } from "./configuration.ts";
-import { jsonSchemaOf } from "./json-schema.ts";
+import { recordSchemaOf } from "./json-schema.ts";
 import type { Kind, TypeOf } from "./kinds.ts";
 import { codecOf, type Shapes } from "./record-codec.ts";
+import { checkRights, type Prefixes } from "./rights.ts";
 import { DeclarationError, placeIn, recordShapeOf } from "./shape.ts";
 
 export interface Declaration extends Omit<Configuration, "buckets" | "tables"> {
@@ -78,10 +79,11 @@ function shapesOf(bucket: string, given: BucketDeclaration): Shapes {
 
 function configurationOf(declaration: Declaration, shapes: ReadonlyMap<string, Shapes>): Configuration {
   const { buckets, tables, ...others } = declaration;
+  checkRights(declaration.roles ?? {}, prefixesOf(declaration, shapes));
   const bucketOf = ({ records: _, ...given }: BucketDeclaration, bucket: string): BucketConfiguration => {
     const derived = [...(shapes.get(bucket) ?? [])].map(([prefix, shape]) => [
       prefix,
-      jsonSchemaOf(shape, recordsPlace(bucket, prefix)),
+      recordSchemaOf(shape, recordsPlace(bucket, prefix)),
     ]);
     return derived.length > 0 ? { ...given, schemas: { ...given.schemas, ...Object.fromEntries(derived) } } : given;
   };
@@ -101,6 +103,15 @@ function configurationOf(declaration: Declaration, shapes: ReadonlyMap<string, S
     ...(tables && { tables: mapValues(tables, tableOf) }),
     ...others,
   };
+}
+
+function prefixesOf({ buckets = {} }: Declaration, shapes: ReadonlyMap<string, Shapes>): Prefixes {
+  return new Map(
+    Object.entries(buckets).map(([bucket, { schemas = {} }]) => {
+      const byHand = Object.keys(schemas).map((prefix) => [prefix, undefined] as const);
+      return [bucket, new Map([...byHand, ...(shapes.get(bucket) ?? [])])];
+    }),
+  );
 }
 
 function mapValues<A, B>(given: Readonly<Record<string, A>>, change: (value: A, name: string) => B): Record<string, B> {

@@ -1,16 +1,29 @@
 // Derives from a shape the JSON Schema with which nodes check a record. The schema has the stored names.
 
 import { isObject } from "../places.ts";
+import { KIND_KEYWORD } from "./configuration.ts";
 import type { ValueSchema } from "./kinds.ts";
-import { DeclarationError, defaultOf, placeIn, type Shape } from "./shape.ts";
+import { DeclarationError, defaultOf, isRequired, placeIn, type Shape } from "./shape.ts";
 
 type JsonSchema = Readonly<Record<string, unknown>>;
 
-export function jsonSchemaOf(shape: Shape, place: string): JsonSchema {
+/** Only the record's own fields are `required`. If a user drops an entry of a nested map while another user edits that entry,
+ *  the merged entry is incomplete, and nodes would then refuse every edit of the whole record. */
+export function recordSchemaOf(shape: Shape, place: string): JsonSchema {
+  const required = shape.type === "map" ? shape.fields.filter(isRequired).map(({ stored }) => stored) : [];
+  return { ...jsonSchemaOf(shape, place), ...(required.length > 0 && { required }) };
+}
+
+function jsonSchemaOf(shape: Shape, place: string): JsonSchema {
+  return { ...constraintsOf(shape, place), [KIND_KEYWORD]: shape.type === "mapOf" ? "map" : shape.type };
+}
+
+function constraintsOf(shape: Shape, place: string): JsonSchema {
   switch (shape.type) {
     case "register":
       return valueSchemaOf(shape.schema, place);
     case "counter":
+    case "bounded counter":
       return { type: "integer" };
     case "flag":
       return { type: "boolean" };
@@ -30,7 +43,6 @@ export function jsonSchemaOf(shape: Shape, place: string): JsonSchema {
       return { type: "object", required: ["$file"], properties };
     }
     case "map": {
-      const required = shape.fields.filter((field) => field.shape.type === "register" && field.shape.isRequired);
       const properties = shape.fields.map((field) => {
         const [schema, fallback] = [jsonSchemaOf(field.shape, placeIn(place, field.name)), defaultOf(field.shape)];
         // Nodes ignore a default, but the console shows it.
@@ -38,7 +50,6 @@ export function jsonSchemaOf(shape: Shape, place: string): JsonSchema {
       });
       return {
         type: "object",
-        ...(required.length > 0 && { required: required.map(({ stored }) => stored) }),
         additionalProperties: false,
         properties: Object.fromEntries(properties),
       };

@@ -27,9 +27,14 @@ export interface FileLimits {
   readonly maxBytes?: number;
 }
 
+export interface Bounds {
+  readonly min?: number;
+  readonly max?: number;
+}
+
 export type Kind =
   | ValueSchema
-  | { readonly kind: "counter" }
+  | { readonly kind: "counter"; readonly bounds: Bounds }
   | { readonly kind: "flag" }
   | { readonly kind: "hold" }
   | { readonly kind: "file"; readonly limits: FileLimits }
@@ -46,9 +51,10 @@ export interface FieldKinds {
   readonly [name: string]: Kind | Renamed;
 }
 
-/** A number that adds up concurrent changes. As a field, it reads as 0 until its first change. */
-export function counter(): { readonly kind: "counter" } {
-  return { kind: "counter" };
+/** A number that adds up concurrent changes. As a field, it reads as 0 until its first change. With bounds, an edit
+ *  creates the counter with `keepWithin({ value })`, and changes it only with `take` and `giveBack`. */
+export function counter(bounds: Bounds = {}): { readonly kind: "counter"; readonly bounds: Bounds } {
+  return { kind: "counter", bounds };
 }
 
 /** A boolean for which `enable` wins over a concurrent `disable`. */

@@ -4,12 +4,12 @@
 // An edit is checked for the values that it writes, but a read checks nothing. So an older version of the application can still read and
 // edit a record to which a newer version has added a field, or a value of an enum.
 
-import type { Codec, Refuse } from "../codec.ts";
+import type { Codec, Refuse, Versions } from "../codec.ts";
 import type { Op } from "../op.ts";
 import { isObject, memberOf, type Path } from "../places.ts";
 import type { Verb } from "../types.ts";
-import type { FileLimits, ValueSchema } from "./kinds.ts";
-import { defaultOf, type Field, type Shape, validated } from "./shape.ts";
+import type { Bounds, FileLimits, ValueSchema } from "./kinds.ts";
+import { defaultOf, type Field, isRequired, type Shape, validated } from "./shape.ts";
 
 /** The shape of the records under each prefix. No prefix begins with another. */
 export type Shapes = ReadonlyMap<string, Shape>;
@@ -21,6 +21,7 @@ const OPS: Readonly<Record<Shape["type"], readonly (Verb | (string & {}))[]>> = 
   register: ["assign"],
   file: ["attach", "assign"],
   counter: ["increment", "decrement", "reset", "bound", "take", "giveBack"],
+  "bounded counter": ["bound", "take", "giveBack"],
   flag: ["enable", "disable"],
   set: ["add", "remove", "clear"],
   map: MAP_OPS,
@@ -45,7 +46,7 @@ export function codecOf(bucket: string, shapes: Shapes): Codec {
       const shape = shapeAt(key) ?? fail([], `begins with no prefix that is declared for the bucket ${bucket}`);
       return ops.map((op) => (op.op === "delete" ? op : encodeOp(shape, op, [], fail)));
     },
-    checkRequired: (key, value, refuse) => checkRequired(shapeAt(key), value, [], failOf(key, refuse)),
+    checkRequired: (key, versions, refuse) => checkRequired(shapeAt(key), versions, [], failOf(key, refuse)),
     decode: (key, value) => decode(shapeAt(key), value),
     decodeOps: (key, ops) => ops.map((op) => decodeOp(shapeAt(key), op)),
     decodePath: (key, path) => decodePath(shapeAt(key), path),
@@ -66,6 +67,7 @@ function encodeOp(shape: Shape, op: Op, path: Path, fail: Fail): Op {
       "wrong-type",
     );
   if (shape.type === "register") return { ...op, value: checked(shape.schema, op.value, path, fail) };
+  if (shape.type === "bounded counter" && op.op === "bound") return withBounds(shape.bounds, op, path, fail);
   if (shape.type === "file") checkFile(shape.limits, op.op === "attach" ? op : op.value, path, fail);
   if (shape.type === "set" && op.op === "add")
     return {
@@ -93,6 +95,13 @@ function storedElement(schema: ValueSchema, given: unknown): unknown {
   return issues ? given : value;
 }
 
+function withBounds(bounds: Bounds, op: Op, path: Path, fail: Fail): Op {
+  const declared = Object.entries(bounds).filter(([, bound]) => bound !== undefined);
+  for (const [name, bound] of declared)
+    if ((op[name] ?? bound) !== bound) fail(path, `is declared with the ${name} ${bound}, and not ${op[name]}`);
+  return { ...op, ...Object.fromEntries(declared) };
+}
+
 function checkFile({ types, maxBytes = Infinity }: FileLimits, given: unknown, path: Path, fail: Fail): void {
   const [type, size] = [memberOf(given, "type"), memberOf(given, "size")];
   if (typeof size !== "number") fail(path, "is declared as a file: call attach(…)", "wrong-type");
@@ -100,16 +109,16 @@ function checkFile({ types, maxBytes = Infinity }: FileLimits, given: unknown, p
   if (types && !types.includes(type as string)) fail(path, `must have the type ${types.join(" or ")}, and not ${type}`);
 }
 
-function checkRequired(shape: Shape | undefined, value: unknown, path: Path, fail: Fail): void {
-  if (!isObject(value)) return;
-  if (shape?.type === "mapOf")
-    for (const [name, member] of Object.entries(value)) checkRequired(shape.each, member, [...path, name], fail);
-  if (shape?.type !== "map") return;
-  for (const field of shape.fields) {
-    const member = memberOf(value, field.stored);
+/** A record must have its required fields, as at a node. A nested map that a merge has left incomplete may stay so. */
+function checkRequired(shape: Shape | undefined, [before, after]: Versions, path: Path, fail: Fail): void {
+  if (!isObject(after)) return;
+  const names = shape?.type === "map" ? shape.fields.map(({ stored }) => stored) : Object.keys(after);
+  for (const field of names.flatMap((name) => fieldOf(shape, "stored", name) ?? [])) {
+    const members = [memberOf(before, field.stored), memberOf(after, field.stored)] as const;
+    const wasMissing = path.length > 0 && before !== undefined && members[0] === undefined;
     const inside = [...path, field.name];
-    if (member === undefined && field.shape.type === "register" && field.shape.isRequired) fail(inside, "is required");
-    checkRequired(field.shape, member, inside, fail);
+    if (members[1] === undefined && isRequired(field) && !wasMissing) fail(inside, "is required");
+    checkRequired(field.shape, members, inside, fail);
   }
 }
 

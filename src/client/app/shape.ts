@@ -2,11 +2,12 @@
 // derived.
 
 import { isObject } from "../places.ts";
-import type { FieldKinds, FileLimits, Kind, Renamed, Validated, ValueSchema } from "./kinds.ts";
+import type { Bounds, FieldKinds, FileLimits, Kind, Renamed, Validated, ValueSchema } from "./kinds.ts";
 
 export type Shape =
   | RegisterShape
   | { readonly type: "counter" | "flag" | "hold" }
+  | { readonly type: "bounded counter"; readonly bounds: Bounds }
   | { readonly type: "file"; readonly limits: FileLimits }
   | { readonly type: "set"; readonly element: ValueSchema }
   | { readonly type: "map"; readonly fields: readonly Field[] }
@@ -51,11 +52,16 @@ function shapeOf(kind: Kind, place: string): Shape {
   if (isSchema(kind)) return registerOf(kind, place);
   switch (kind?.kind) {
     case "counter":
+      checkNames(kind.bounds, ["min", "max"], "counter", place);
+      return (kind.bounds.min ?? kind.bounds.max) === undefined
+        ? { type: "counter" }
+        : { type: "bounded counter", bounds: kind.bounds };
     case "flag":
     case "hold":
       return { type: kind.kind };
     case "file":
-      return { type: "file", limits: checkedLimits(kind.limits, place) };
+      checkNames(kind.limits, ["types", "maxBytes"], "file", place);
+      return { type: "file", limits: kind.limits };
     case "set":
       return { type: "set", element: registerOf(kind.element, place).schema };
     case "map":
@@ -93,10 +99,9 @@ function notHold(shape: Shape, place: string): Shape {
   return shape;
 }
 
-function checkedLimits(limits: FileLimits, place: string): FileLimits {
-  const unknown = Object.keys(limits).find((name) => name !== "types" && name !== "maxBytes");
-  if (unknown) throw new DeclarationError(place, `file takes types and maxBytes, but not ${unknown}`);
-  return limits;
+function checkNames(options: object, names: readonly string[], call: string, place: string): void {
+  const unknown = isObject(options) ? Object.keys(options).find((name) => !names.includes(name)) : String(options);
+  if (unknown) throw new DeclarationError(place, `${call} takes ${names.join(" and ")}, but not ${unknown}`);
 }
 
 function registerOf(schema: ValueSchema, place: string): RegisterShape {
@@ -127,10 +132,14 @@ function isRenamed(given: unknown): given is Renamed {
   return isObject(given) && "storedAs" in given && "of" in given;
 }
 
+export function isRequired({ shape }: Field): boolean {
+  return shape.type === "register" && shape.isRequired;
+}
+
 /** Returns the value that a read supplies for an absent field; undefined if there is none. Maps get theirs from their fields. */
 export function defaultOf(shape: Shape): unknown {
   if (shape.type === "register") return shape.defaultJson && JSON.parse(shape.defaultJson);
-  if (shape.type === "counter") return 0;
+  if (shape.type === "counter" || shape.type === "bounded counter") return 0;
   if (shape.type === "flag") return false;
   return shape.type === "set" ? [] : undefined;
 }

@@ -297,8 +297,11 @@ class OpenStore {
       after.set(key, applied(after.has(key) ? after.get(key) : store.typed(key), ops));
     }
     // Until the local store has loaded, a record that seems new may have its required fields at the node.
-    if (!old && store.place.token)
-      for (const [key, value] of after) if (value) store.codec?.checkRequired(key, plain(value, key), refuse);
+    if (store.codec && !old && store.place.token)
+      for (const [key, value] of after) {
+        const before = store.typed(key);
+        store.codec.checkRequired(key, [before && plain(before, key), value && plain(value, key)], refuse);
+      }
     const empties = [...after.values()].includes(undefined);
     const version = old?.version ?? store.options.version;
     // The parts of a stored edit must keep their positions.

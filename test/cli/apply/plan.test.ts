@@ -12,7 +12,7 @@ import { planOf } from "../../../src/cli/apply/plan.ts";
 import { readFile } from "../../../src/cli/apply/read-file.ts";
 import { stepsOf } from "../../../src/cli/apply/steps.ts";
 import { trySteps } from "../../../src/cli/apply/trial.ts";
-import { defineApp, map, storedAs } from "../../../src/client/app/index.ts";
+import { counter, defineApp, flag, type Kind, map, setOf, storedAs } from "../../../src/client/app/index.ts";
 import { LEVEL_KNOWN } from "../../../src/core/kernel/features.ts";
 import type { ControlState } from "../../../src/core/metadata/state.ts";
 import { compileSchema } from "../../../src/db/schemas/compile.ts";
@@ -209,6 +209,32 @@ describe("breaking changes", () => {
     expect(
       [problems(one, both), problems(both, one), problems({}, both), problems(both, {})].map(({ length }) => length),
     ).toEqual([1, 1, 0, 0]);
+  });
+});
+
+describe("a new version of a declaration", () => {
+  const itemsWith = (prefix: string, kind: Kind): Item[] =>
+    itemsOf(
+      defineApp({
+        buckets: { app: { records: { [prefix]: kind } } },
+        roles: { member: [`write:app/${prefix}`] },
+      }).configuration(),
+    );
+  const problemsOf = (before: Item[], after: Item[], prune = false): string[] =>
+    breakingChanges(planOf(after, before, prune)).map(({ problem }) => problem);
+
+  test.each([
+    [map({ done: flag() }), map({ done: z.boolean().default(false) }), "field done changes from a flag to a register"],
+    [setOf(z.string()), z.array(z.string()), "record changes from a set to a register"],
+    [counter(), counter({ min: 0 }), "record changes from a counter to a bounded counter"],
+  ])("breaks old devices if a kind changes, although the JSON stays the same (%#)", (old, next, problem) => {
+    expect(problemsOf(itemsWith("a/", old), itemsWith("a/", next))).toEqual([expect.stringContaining(problem)]);
+  });
+
+  test.each([false, true])("breaks old devices if a prefix is renamed (prune: %s)", (prune) => {
+    expect(problemsOf(itemsWith("stock/", counter()), itemsWith("part/", counter()), prune)).toEqual([
+      expect.stringContaining("loses its rights to app/stock/"),
+    ]);
   });
 });
 

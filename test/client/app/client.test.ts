@@ -70,6 +70,8 @@ const INVALID: [string, (it: any) => undefined, string][] = [
   ["order/1", (it) => it.visits.set(1), "field visits of order/1 is declared as a counter"],
   ["order/1", (it) => it.photo.attach(new Blob(["x"], { type: "text/html" })), "must have the type image/png"],
   ["order/1", (it) => it.photo.attach(new Uint8Array(101), { type: "image/png" }), "may have 100 bytes"],
+  ["stock/1", (it) => it.decrement(5), "stock/1 is declared as a bounded counter"],
+  ["stock/1", (it) => it.keepWithin({ min: -5 }), "stock/1 is declared with the min 0, and not -5"],
   ["note/1", (it) => it.set("too long"), "note/1 is invalid"],
   ["other/1", (it) => it.set(1), "other/1 begins with no prefix that is declared for the bucket shop"],
 ];
@@ -136,4 +138,27 @@ test("a conflict of a renamed field has the name in code", async () => {
     .edit((it) => it.assignee.set("bob"));
   await kit.goOnline(store.copy);
   expect(store.at("order/1").siblings.map(({ path }) => path)).toEqual([["technician"]]);
+});
+
+test("a counter gets its declared bounds", async () => {
+  const kit = await kitOf(V2);
+  const store = await open(kit, V2.buckets.shop);
+  await kit.goOffline(store.copy);
+  await store.at("stock/1").edit((it) => it.keepWithin({ value: 2 }));
+  await expect(store.at("stock/1").edit((it) => it.take(5))).rejects.toMatchObject({ slug: "out-of-bounds" });
+});
+
+test("an edit of a dropped step leaves that step incomplete, and its order editable", async () => {
+  const kit = await kitOf(V2);
+  const order = online(kit).bucket(V2.buckets.shop).at("order/1");
+  await order.edit((it) => [it.title.set("Roof"), it.steps.a?.text.set("Climb")]);
+  const store = await open(kit, V2.buckets.shop);
+  await kit.until(store, () => store.isLoaded);
+  await kit.goOffline(store.copy);
+  await store.at("order/1").edit((it) => it.steps.a?.done.enable());
+  await order.edit((it) => it.steps.a?.drop());
+  await kit.goOnline(store.copy);
+  await store.at("order/1").edit((it) => it.status.set("done"));
+  await kit.settled(store.copy);
+  expect([store.refused, await order.get()]).toMatchObject([[], { status: "done", steps: { a: { done: true } } }]);
 });

@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 import { z } from "zod";
-import { counter, defineApp, file, hold, map, storedAs } from "../../../src/client/app/index.ts";
+import { counter, defineApp, file, hold, map, setOf, storedAs } from "../../../src/client/app/index.ts";
 import { tableRequestSchema } from "../../../src/core/metadata/tables.ts";
 import { V2 } from "./versions.ts";
 
@@ -106,4 +106,40 @@ test("a table without columns needs declared records", () => {
   expect(() => app.configuration()).toThrow(
     'tables.orders: the bucket shop declares no records for the prefix "orders/"',
   );
+});
+
+const withRight = (right: string) => () =>
+  defineApp({
+    buckets: {
+      shop: {
+        records: { ...V2.declaration.buckets.shop.records, "members/": setOf(z.string()) },
+        schemas: { "doc/": true },
+      },
+      cache: {},
+    },
+    roles: { member: ["read", right] },
+  }).configuration();
+
+test.each([
+  ["write:shpo/order/", "no bucket shpo is declared"],
+  ["write:shpo", "no bucket shpo is declared"],
+  ["write:shop/stocks/", '"stocks/" covers no key'],
+  ["write:shop/stock", '"stock" covers no key'],
+  ["write:shop/order/{sub in member/}/", 'no sets are declared under "member/"'],
+  ["write:shop/order/{sub in note/}/", 'no sets are declared under "note/"'],
+  ["update(titel=unchanged):shop/order/", "these records have no field with the stored name titel"],
+  ["update(technician={sub}):shop/order/", "these records have no field with the stored name technician"],
+])("the right %s names something undeclared", (right, message) => {
+  expect(withRight(right)).toThrow(`roles.member[1]: ${message}`);
+});
+
+test.each([
+  "write:sh",
+  "write:shop/",
+  "write:shop/{sub}/",
+  "write:shop/doc/{sub}",
+  "write:cache/any/",
+  "update(assignee={sub},steps.a.text=unchanged):shop/order/{sub in members/}/",
+])("the right %s is accepted", (right) => {
+  expect(withRight(right)().roles).toEqual({ member: ["read", right] });
 });

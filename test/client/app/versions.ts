@@ -12,7 +12,7 @@ const unchanged = {
   steps: mapOf(map({ text: z.string(), done: flag() })),
   photo: file({ types: ["image/png"], maxBytes: 100 }),
 };
-const others = { "note/": z.string().max(5), "stock/": counter() };
+const others = { "note/": z.string().max(5), "stock/": counter({ min: 0 }) };
 
 export const V1 = defineApp({
   buckets: { shop: { records: { "order/": map({ ...unchanged, assignee: z.string().optional() }), ...others } } },
