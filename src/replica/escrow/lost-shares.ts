@@ -19,12 +19,17 @@ export interface LostSharesOptions {
 
 /** The lost shares that are this node's task. Only a node itself knows which of its runs are fenced
  *  (write/own-actors.ts). The shares of nodes that are no owners fall to the owner with the smallest id. */
-export function lostAmong(held: readonly Held[], { owners, pipeline: { runs } }: LostSharesOptions): Held[] {
+export function lostAmong(held: readonly Held[], options: LostSharesOptions): Held[] {
+  const { owners, pipeline } = options;
   const isHeir = (): boolean =>
     owners.find(owners.self) !== undefined && owners.others.every(({ id }) => id > owners.self);
-  const isLost = ({ run, node }: Held): boolean =>
-    runs.isOwn(run) ? runs.isFenced(run) : (run === NOBODY || !owners.find(node)) && isHeir();
-  return held.filter((share) => isLost(share) && Boolean(share.down || share.up || share.unopened));
+  const isTask = (share: Held): boolean => isLost(share, options) && (pipeline.runs.isOwn(share.run) || isHeir());
+  return held.filter((share) => isTask(share) && Boolean(share.down || share.up || share.unopened));
+}
+
+/** True if this node knows that no node may spend the share. */
+export function isLost({ run, node }: Held, { owners, pipeline: { runs } }: LostSharesOptions): boolean {
+  return runs.isOwn(run) ? runs.isFenced(run) : run === NOBODY || !owners.find(node);
 }
 
 /** Reads all records of the replica, and yields those that have counters with bounds, page by page. */

@@ -25,15 +25,19 @@ export function shortageIn(results: readonly (Accepted | Error)[]): Shortage | n
   return null;
 }
 
-/** Adds to a refusal which nodes hold the rest, and why it couldn't be transferred.
- *  @param isOwn may the writer use that share? */
-export function explainRefusal(
-  result: Accepted | Error,
-  isOwn: (share: Held) => boolean,
-  whyNot: (node: NodeId) => string,
-): Accepted | Error {
+export interface Holders {
+  /** May the writer use that share? */
+  isOwn(share: Held): boolean;
+  /** No replication makes a lost share usable, so a client must not wait for it. */
+  isLost(share: Held): boolean;
+  whyNot(node: NodeId): string;
+}
+
+/** Adds to a refusal which nodes hold the rest, and why it couldn't be transferred. */
+export function explainRefusal(result: Accepted | Error, holders: Holders): Accepted | Error {
+  const { isOwn, isLost, whyNot } = holders;
   if (result instanceof RefusedItem) {
-    const refusal = explainRefusal(result.refusal, isOwn, whyNot);
+    const refusal = explainRefusal(result.refusal, holders);
     return refusal instanceof Error ? new RefusedItem(result.at, refusal) : result;
   }
   if (!(result instanceof OutOfBounds)) return result;
@@ -49,11 +53,12 @@ export function explainRefusal(
     const waits = sumOf(share.waiting, side) + unopened;
     const amount = isOwn(share) ? waits : (share[side] ?? 1n);
     if (amount <= 0n) continue;
-    waitsForReplication ||= waits > 0n && share.run !== NOBODY;
+    const mayWait = waits > 0n && !isLost(share);
+    waitsForReplication ||= mayWait;
     const [holder, why] =
       share.run === NOBODY
         ? ["nobody", " (it may have been sold already)"]
-        : [share.node, unopened > 0n ? whyUnopened : waits > 0n ? ` ${UNHEARD}` : whyNot(share.node)];
+        : [share.node, !mayWait ? whyNot(share.node) : unopened > 0n ? whyUnopened : ` ${UNHEARD}`];
     amounts.set(holder + why, { holder, why, amount: amount + (amounts.get(holder + why)?.amount ?? 0n) });
   }
   const names = [...amounts.values()].map(({ holder, why, amount }) => `${holder} ${amount}${why}`);

@@ -14,6 +14,7 @@ import { ignoreTransient, isTransient } from "../types/transient-errors.ts";
 import { Unavailable } from "../types/unavailable.ts";
 import type { Accepted } from "../write/jobs.ts";
 import type { Published } from "../write/pipeline.ts";
+import { isLost } from "./lost-shares.ts";
 import { mayMissShares, withSeenCounts } from "./moved-shares.ts";
 import { withNewStocks } from "./new-stock.ts";
 import { OrphanShares } from "./orphan-shares.ts";
@@ -159,7 +160,12 @@ export class EscrowTransfers {
       if (hasFound) continue;
       if (outcome === "pending" && shortageIn(results))
         return results.map(() => new Unavailable("catching-up", STILL_FETCHING));
-      return results.map((result) => explainRefusal(result, this.exchange.isOwn, this.#whyNot));
+      const holders = {
+        isOwn: this.exchange.isOwn,
+        isLost: (share: Held) => isLost(share, this.#options),
+        whyNot: this.#whyNot,
+      };
+      return results.map((result) => explainRefusal(result, holders));
     }
     return results;
   }

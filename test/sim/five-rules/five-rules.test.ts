@@ -4,7 +4,8 @@ import { runSchedule, UNFOCUSED_MAX } from "./random-schedule.ts";
 
 const SEEDS = [
   // In seed 137, an edit names a part of a range. In seed 182, a condition follows a reset that a delete has cancelled.
-  ...seedsFor("five rules", { regression: [137, 182], gate: 7, all: 14 }),
+  // In seed 836, a device waited for ever for a stock whose creator a restore had left behind.
+  ...seedsFor("five rules", { regression: [137, 182, 836], gate: 7, all: 14 }),
   ...seedsFor("five rules with a focus", { gate: 4, all: 10 }).map((seed) => UNFOCUSED_MAX + seed),
 ];
 

@@ -97,11 +97,14 @@ function isUnseenReset({ op, view }: Write): boolean {
 
 /** True if a reset and a concurrent delete have seen the same count. The rules then allow both a counter of 0 and none: the 0 stays only
  *  if the reset's node couldn't tell that the counts were deleted. test/sim/serial-order checks the case in which it can. */
-export function resetMeetsDelete(history: History): boolean {
+export function resetMeetsDelete(history: Iterable<Pick<Taking, "write" | "saw">>): boolean {
   const removals = [...history].filter(({ write }) => ["drop", "delete"].includes(write.op.op));
   const resets = [...history].filter(({ write }) => write.op.op === "reset");
+  // A delete that has seen another reset of a count ends that count, too. In serial order, the first reset then comes last.
+  const hasEnded = (saw: Taking["saw"], count: Write): boolean =>
+    saw.has(count) || resets.some((other) => saw.has(other.write) && other.saw.has(count));
   return resets.some((reset) =>
-    removals.some(({ saw }) => !saw.has(reset.write) && [...reset.saw].some((count) => saw.has(count))),
+    removals.some(({ saw }) => !saw.has(reset.write) && [...reset.saw].some((count) => hasEnded(saw, count))),
   );
 }
 
@@ -155,8 +158,11 @@ export function reasonsFor(
   const isStock = (one: Write): boolean => one.op.op === "restock";
   const isTaken = (one: Write): boolean => [...history].some((taking) => taking.write === one);
   const lacksStock = shown.some(isStock) && Boolean(view?.shown.some((one) => isStock(one) && !isTaken(one)));
-  // A record that only has a counter of 0 is absent if a concurrent delete has won over the reset.
-  const mayBeAbsent = shown.length === 0 || (shown.every((one) => one.op.op === "reset") && resetMeetsDelete(history));
+  // A counter of 0 is absent if a concurrent delete has won over the reset.
+  const mayBeGone = (writes: readonly Write[]): boolean =>
+    writes.every((one) => one.op.op === "reset") && resetMeetsDelete(history);
+  const mayBeAbsent = shown.length === 0 || mayBeGone(shown);
+  const isMissed = left.length > 0 && !view?.shown.some((other) => takesAway(op, other));
   const wasLoss = (write.losses ?? 0) < losses;
   return {
     absent: { must: Boolean(op.onlyIf) && shown.length === 0, may: Boolean(op.onlyIf) && mayBeAbsent },
@@ -164,7 +170,7 @@ export function reasonsFor(
     replaced: { must: Boolean(op.onlyIf) && isOther, may: Boolean(op.onlyIf) && (isOther || (meant?.size ?? 0) > 1) },
     changed: exactly(op.onlyIf && op.op === "delete" && !isAsShown),
     stock: exactly(shown.some((other) => other.op.op === "restock" && saw.has(other)) && stock !== view?.stock),
-    missed: exactly(left.length > 0 && !view?.shown.some((other) => takesAway(op, other))),
+    missed: { must: isMissed && !mayBeGone(left), may: isMissed },
     // A node may be unable to tell a value that is back from a concurrent one.
     lost: { must: wasLoss && left.some((other) => write.gone?.has(other)), may: left.length > 0 && wasLoss },
     "older-stock": {

@@ -541,7 +541,9 @@ class Schedule {
     const expected = textOf("shown" in of ? of : viewOf(of));
     if (shown === expected || this.#unjudged.has(key)) return;
     const withoutCounters = (text: string): string => text.replace(/,"[ck]":-?\d+/g, "");
-    const all = new Set(Object.values(this.#at).flatMap((histories) => [...histories[key]]));
+    const taken = Object.values(this.#at).flatMap((histories) => [...histories[key]]);
+    const edits = this.#devices.flatMap(({ writes }) => [...writes.values()].filter((own) => own.key === key));
+    const all = [...taken, ...edits.map(({ write }) => ({ write, saw: write.saw }))];
     const lacksZero = shown === expected.replace(',"c":0', "") && resetMeetsDelete(all);
     if (!lacksZero && (!this.#doubled.has(key) || withoutCounters(shown) !== withoutCounters(expected)))
       this.#check(false, `${where} shows ${shown} in ${key}, and not ${expected}`);
