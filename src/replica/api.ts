@@ -12,6 +12,7 @@ import type { DocumentStore } from "./read/documents.ts";
 import type { ReplicaEvent } from "./read/event-bus.ts";
 import type { VectorSummaries } from "./read/vector-summaries.ts";
 import type { WriterSums } from "./read/writer-sums.ts";
+import type { KeyReservations } from "./reservations/key-reservations.ts";
 import type { ClientWrite, Deletion, Page, PartitionSeen, PeerHint, ReadResult, WriteResult } from "./types/records.ts";
 import type { ReplicaSet } from "./types/replica-set.ts";
 import type { Loss, PeerSync, Ready, RepairProgress, ReplicaSizes, ReplicaStatus } from "./types/status.ts";
@@ -30,6 +31,8 @@ export type { ReplicaEvent } from "./read/event-bus.ts";
 export { dotsIn } from "./read/log-positions.ts";
 export { START_BITS_MODULUS, type VectorSummaries } from "./read/vector-summaries.ts";
 export { asOneWriter, type WriterSums, writerSumsOf } from "./read/writer-sums.ts";
+export { LEASE_MS as RESERVATION_LEASE_MS } from "./reservations/grantor.ts";
+export type { Reservation } from "./reservations/key-reservations.ts";
 export { detoursOf } from "./status/detours.ts";
 export { isPlaceholder, placeholderOf, randomOfActor } from "./types/abbreviated-actors.ts";
 export { mustBeOpen } from "./types/bucket-rules.ts";
@@ -62,6 +65,8 @@ export interface ReplicaApi {
   };
   /** Knows which nodes have a write on disk, and waits until enough of them do. */
   readonly durability: Pick<Durability, "holders" | "isPossible" | "reach" | "refresh" | "join" | "secondReplica">;
+  /** Reserves keys at a majority of the owners. */
+  readonly reservations: Pick<KeyReservations, "reserve">;
   /** Knows how stale this replica can be, and waits until it is fresh enough. */
   readonly watermarks: Pick<Watermarks, "stalenessMs" | "reach">;
   /** Shortens vectors for tokens, whatever the number of past runs. */

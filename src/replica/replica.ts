@@ -210,6 +210,10 @@ export class Replica implements ReplicaApi {
     return this.#parts.ignoredCounts;
   }
 
+  get reservations(): ReplicaApi["reservations"] {
+    return this.#parts.reservations;
+  }
+
   get stock(): ReplicaApi["stock"] {
     const { watch } = this.#parts.escrow;
     return { problems: () => watch.problems(), reclaim: (isDryRun) => this.stockReclaim.inCluster(isDryRun) };

@@ -28,6 +28,7 @@ import { LossAcceptance } from "./repair/accept-loss.ts";
 import { recoverDigests } from "./repair/digest-recovery.ts";
 import { LogRepair, loadRepairing } from "./repair/log-repair.ts";
 import { MerkleRepair } from "./repair/merkle-repair.ts";
+import { KeyReservations } from "./reservations/key-reservations.ts";
 import type { Partition } from "./rows/partitions.ts";
 import { CatchUp } from "./snapshot/catch-up.ts";
 import { SnapshotServer } from "./snapshot/server.ts";
@@ -120,6 +121,7 @@ export interface Parts {
   readonly reader: RowReader;
   readonly peers: Peers;
   readonly durability: Durability;
+  readonly reservations: KeyReservations;
   readonly earliestNowMs: () => number;
   readonly timestamper: Timestamper;
   readonly escrow: EscrowTransfers;
@@ -284,9 +286,10 @@ export function makeParts(
   const ignoredCounts = new IgnoredCounts({ env, owners, pipeline, settings: saved.settings });
   const collectors = { retention, expiryReaper, ignoredCounts, saved };
   const gc = new GcScheduler({ ...repairOptions, ...clocks, ...collectors, peers, reader, replication, room });
-  const times = { expiryHorizon, earliestNowMs };
+  const reservations = new KeyReservations({ env, owners, pipeline, reader, waiting, peers });
+  const times = { expiryHorizon, earliestNowMs, timestamper };
   const seen = { ignoredCounts, escrow, reader, waiting, durability, expiryFilter, store, logRepair, lossAcceptance };
-  return { ...seen, ...times, gc, pipeline, room, repair, catchUp, snapshots, retention, peers, timestamper, ofNode };
+  return { ...seen, ...times, gc, pipeline, room, repair, catchUp, snapshots, retention, peers, reservations, ofNode };
 }
 
 export interface LoadedReplica {

@@ -51,6 +51,9 @@ const INSIDE: readonly Kind[] = [
       load: { requestsPerSecond: 9, writesPerSecond: 1.5, answeredMs: null, conflicts: 0, diskFreeBytes: 2 ** 40 },
     },
   },
+  { schema: bodies.RESERVE_KEY.request, body: { key: { bucket: "b", key: "k" }, ticket: { id: "a", sinceMs: 1 } } },
+  { schema: bodies.RESERVE_KEY.response, body: { verdict: "granted", counts: true, values: bytes } },
+  { schema: bodies.RELEASE_KEY.request, body: { key: { bucket: "b", key: "k" }, id: "a", wrote: bytes } },
   { schema: bodies.READ_HTTP.request, body: { target: "/v1/kv", headers: { "if-none-match": "*" }, vectors: [bytes] } },
   { schema: bodies.READ_HTTP.response, body: { status: 200, headers: { etag: "x" }, body: bytes } },
   ...[

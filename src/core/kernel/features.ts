@@ -170,6 +170,9 @@ export const FEATURES = {
   /** A merge patch that both sides of a network partition accepted is applied once, if both results are equal. Below this
    *  level, that holds only for a patch of a map that has no nested objects. */
   valueDigests: 6,
+  /** [`SET NX` with a majority](docs/protocols/redis.md#set-nx) reserves its key before it writes. Below this level,
+   *  the value of a client that loses can be read until its node has withdrawn it. */
+  keyReservations: 6,
   /** A shard keeps its tombstones, and doesn't fold counters, until a holder that has left or was replaced has handed
    *  over its last writes. Below this level, such a holder can bring deleted counts back. */
   formerHolders: 6,

@@ -1,95 +1,120 @@
-import { compareDots, compareHlc, dotKey } from "../../../crdt/index.ts";
 import { present } from "../../core/kernel/assert.ts";
+import { hasFeature } from "../../core/kernel/features.ts";
 import { ProblemError } from "../../core/kernel/problem-error.ts";
-import { Unavailable, type WriteResult } from "../../replica/api.ts";
+import { RESERVATION_LEASE_MS, type Reservation, Unavailable, type WriteResult } from "../../replica/api.ts";
 import { sleep } from "../../runtime/async/sleep.ts";
 import type { RowKey } from "../../storage/store.ts";
 import { waitsFor } from "../consistency/durability.ts";
-import { writeLevel } from "../consistency/levels.ts";
+import { LEVEL_MS, writeLevel } from "../consistency/levels.ts";
 import { meetSession } from "../consistency/session.ts";
 import type { Context } from "../context.ts";
-import type { LocalShard } from "../local-shard.ts";
-import { problemOf } from "../problems.ts";
+import { type LocalShard, livesHere } from "../local-shard.ts";
 import { wroteOf } from "../shard/write-position.ts";
+import { writeThenCheck } from "./legacy/write-then-check.ts";
+import { catchUpWithMajority, falseIfRefused, hasCreatedValue, rivalsIn, withdraw } from "./majority-steps.ts";
 import { placeOf } from "./read.ts";
 import { applyUpdates, type Update } from "./update.ts";
 
-// "Create this record if it is absent", with at most one winner in the cluster. A node reads from a majority, writes to a majority, and
-// reads again. Of two concurrent writers, at least one then sees the other's value. A writer that sees an older value withdraws its own.
-// A writer that sees only newer values waits for their withdrawal. No leader is needed (I10).
+// "Create this record if it is absent", with at most one winner in the cluster, and without a leader (I10). Each step
+// is one round trip to a majority of the owners:
+//
+// 1. Read. If the record exists, that is the result, so clients that poll a taken lock reserve nothing.
+// 2. Reserve the key (replica/reservations/key-reservations.ts). A contender that gets no reservation starts again.
+// 3. Write the value, once. Only the holder of the reservation writes, so a loser has no value that anybody could read.
+// 4. Read again, and succeed only if there is no other value.
+//
+// Step 4 alone guarantees that at most one contender succeeds: of two that write to a majority and then read from a
+// majority, at least one sees the other's value. So that guarantee needs no clock and no owner's memory. It also holds
+// against a node that hasn't learned of `upgrade finalize` yet, because the legacy protocol ends with the same check.
+//
+// A writer that fails after step 3 has begun can't report a loss, because its value may have been read. It withdraws
+// the value, and reports an unknown outcome. If it crashes first, its value stays, and may arrive after that of a later
+// winner. The later winner had to wait for the lease, so its value has the later timestamp.
 
-const ATTEMPTS = 4;
-/** How often a writer reads again while newer values remain. A value that stays longer has won, because its writer saw no other. */
-const CHECKS = 8;
-const PAUSE_MS = 25;
+/** Longer than a lease, so that a contender outlasts the reservation of a node that has crashed. */
+const PATIENCE_MS = RESERVATION_LEASE_MS + 2_000;
+/** The pause between attempts doubles within these bounds, and up to as much again is added at random. */
+const PAUSE_MS = { first: 25, max: 200 };
 
-/** Applies an update that assigns a value only if the record is absent. Rejects with `outcome-unknown` if it has written a value, and
- *  neither that value nor its withdrawal is confirmed by a majority. After any other error, it has left no value. */
+/** Applies an update that assigns a value only if the record is absent. After any error but `outcome-unknown`, it has
+ *  left no value. */
 export async function createByMajority(
   local: LocalShard,
   request: Context,
   bucket: string,
   update: Update,
 ): Promise<void> {
-  const context = { ...request, readLevel: "quorum", writeLevel: "quorum" };
+  const context = { ...request, readLevel: "quorum", writeLevel: "quorum", timeoutMs: LEVEL_MS };
   const key = { bucket, key: update.key };
   context.caller.mustRecord("write", bucket, update.key);
-  for (let attempt = 0; attempt < ATTEMPTS; attempt++) {
-    await meetSession(local, context, placeOf(local, key)).catch(refuseWithoutMajority);
-    const updates = [{ ...update, isRead: false }];
-    const { results, unmet } = await applyUpdates(local, context, { bucket, updates, isAtomic: false });
-    const written = present(results[0], "the update has a result");
-    if (written instanceof Error) throw written;
-    if (!ownValueIn(written)) return;
-    if (!unmet && (await hasNoRival(local, context, key, written).catch(falseIfRefused))) return;
-    if (!(await withdraw(local, context, key, written).catch(falseIfRefused)))
-      throw new ProblemError(
-        "outcome-unknown",
-        "a majority of the nodes has stopped responding: the key is not yours, but may have your value for a while",
-        { status: 504 },
-      );
+  if (!hasFeature(local.replica.owners, "keyReservations")) return writeThenCheck(local, context, key, update);
+
+  const { clock, timers, rng } = local.env;
+  const [sinceMs, untilMs] = [Math.floor(clock.wallMs()), clock.monotonicMs() + PATIENCE_MS];
+  for (let pauseMs = PAUSE_MS.first; clock.monotonicMs() < untilMs; pauseMs = Math.min(2 * pauseMs, PAUSE_MS.max)) {
+    await catchUpWithMajority(local, context, key);
+    const dryRun = await applyIf(() => false, local, context, key, update);
+    if (!dryRun.isHeldBack) return;
+    const reservation = await local.replica.reservations.reserve(key, sinceMs);
+    if (reservation && (await createReserved(local, context, key, update, reservation))) return;
+    await sleep(timers, pauseMs + rng.below(pauseMs));
   }
-  throw new Unavailable("contended", "other nodes keep creating this key at the same time: try again");
+  throw new Unavailable("contended", "a majority of the nodes did not reserve this key in time: try again");
 }
 
-function ownValueIn({ row, dots }: WriteResult): boolean {
-  return dots.some((dot) => row.cells.has(dotKey(dot)));
-}
-
-async function hasNoRival(
+/** Steps 3 and 4. Resolves with false if the reservation was too old, and nothing was written. */
+async function createReserved(
   local: LocalShard,
   context: Context,
   key: RowKey,
-  { dots, stamp }: WriteResult,
+  update: Update,
+  reservation: Reservation,
 ): Promise<boolean> {
-  const own = new Set(dots.map(dotKey));
-  const [{ hlc }, ownDot] = [present(stamp, "a value was written"), present(dots[0], "a value has a dot")];
-  for (let check = 0; check < CHECKS; check++) {
-    await meetSession(local, context, placeOf(local, key));
-    const { row } = await local.replica.read(key);
-    const rivals = [...row.cells].filter(([dot, { content }]) => content.kind === "register" && !own.has(dot));
-    if (rivals.length === 0) return true;
-    if (rivals.some(([, rival]) => (compareHlc(rival.stamp.hlc, hlc) || compareDots(rival.dot, ownDot)) < 0))
-      return false;
-    await sleep(local.env.timers, PAUSE_MS + local.env.rng.below(PAUSE_MS));
+  let created: WriteResult | undefined;
+  try {
+    const { written, isHeldBack } = await applyIf(reservation.allowsWrite, local, context, key, update);
+    if (!hasCreatedValue(written)) return !isHeldBack;
+    created = written;
+    if (await isOnlyValue(local, context, key, written).catch(falseIfRefused)) return true;
+    await withdraw(local, context, key, written).catch(falseIfRefused);
+    throw new ProblemError(
+      "outcome-unknown",
+      "a majority of the nodes did not confirm that your value is the only one: the key is not yours, but may have your value for a while",
+      { status: 504 },
+    );
+  } finally {
+    reservation.release(created && wroteOf(created).vector);
   }
-  return false;
 }
 
-/** Resolves with true once a majority has the withdrawal. If two writers withdraw, the later one then finds the key absent. */
-async function withdraw(local: LocalShard, context: Context, key: RowKey, { dots }: WriteResult): Promise<boolean> {
-  const ops = [{ path: [], removeAll: true } as const];
-  const { caller, requestId } = context;
-  const withdrawn = await local.replica.write({ ...key, ops, seen: { dots }, author: caller.name, requestId });
-  return (await waitsFor(local, writeLevel(local, context, key.bucket), [wroteOf(withdrawn)], true)) ?? true;
+/** Lets the update decide at this replica, and commits its change only if `mayWrite` agrees. That is asked inside the
+ *  transaction, where the write gets its timestamp, because a write can wait in the queue for any time. */
+async function applyIf(
+  mayWrite: () => boolean,
+  local: LocalShard,
+  context: Context,
+  { bucket }: RowKey,
+  update: Update,
+): Promise<{ written: WriteResult; isHeldBack: boolean }> {
+  let isHeldBack = false;
+  const decide: Update["decide"] = (record) => {
+    const change = update.decide(record);
+    isHeldBack = change !== null && !mayWrite();
+    return isHeldBack ? null : change;
+  };
+  const updates = [{ ...update, isRead: false, decide }];
+  const here = { ...context, writeLevel: "node" };
+  const { results } = await applyUpdates(local, here, { bucket, updates, isAtomic: false });
+  const written = present(results[0], "the update has a result");
+  if (written instanceof Error) throw written;
+  return { written, isHeldBack };
 }
 
-function falseIfRefused(error: unknown): false {
-  if (!problemOf(error)) throw error;
-  return false;
-}
-
-function refuseWithoutMajority(error: unknown): never {
-  if (problemOf(error)?.problem.type !== "level-not-met") throw error;
-  throw new Unavailable("level-not-met", "a majority of the nodes can't be reached, so the key was not created");
+/** Waits until a majority has the value, and then reads from a majority. */
+async function isOnlyValue(local: LocalShard, context: Context, key: RowKey, written: WriteResult): Promise<boolean> {
+  if ((await waitsFor(local, writeLevel(local, context, key.bucket), [wroteOf(written)], true)) === false) return false;
+  await meetSession(local, context, placeOf(local, key));
+  const { row } = await local.replica.read(key);
+  // After a move, the old home deletes its rows, and knows nothing of values in the new home.
+  return livesHere(local, key.bucket) && rivalsIn(row, written).length === 0;
 }

@@ -181,6 +181,25 @@ const bucketKeyReply = z.object({
 export type KeyResponse = z.infer<typeof bucketKeyReply>;
 export const KEY_STATE = defineRpc("bucket-key", bucketKeyBody, bucketKeyReply);
 
+const reservedKey = bucketKeyBody.extend({ key: z.string().max(1_024) });
+const ticketId = z.string().max(256);
+/** Reserves a key (reservations/key-reservations.ts). `counts`: does the grant count towards a majority? `values`: a
+ *  vector that covers what the owner has for the key. */
+export const RESERVE_KEY = defineRpc(
+  "reserve-key",
+  z.object({ key: reservedKey, ticket: z.object({ id: ticketId, sinceMs: z.number() }) }),
+  z.union([
+    z.object({ verdict: z.literal("granted"), counts: z.boolean(), values: bytes }),
+    z.object({ verdict: z.enum(["outranked", "busy"]) }),
+  ]),
+);
+/** `wrote`: a vector that covers the holder's write. */
+export const RELEASE_KEY = defineRpc(
+  "release-key",
+  z.object({ key: reservedKey, id: ticketId, wrote: bytes.nullable() }),
+  z.null(),
+);
+
 const amount = z.string().regex(/^\d{1,39}$/);
 /** Requests a transfer to the share `to` of a bounded counter: at least `least`, if the node has that much, and
  *  `wished`, if the node can spare it. */

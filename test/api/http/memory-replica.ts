@@ -73,6 +73,7 @@ export class MemoryReplica implements ReplicaApi {
     reclaim: async () => ({ count: 0, counters: [] }),
   };
   readonly ignoredCounts: ReplicaApi["ignoredCounts"] = { recent: () => [] };
+  readonly reservations: ReplicaApi["reservations"] = { reserve: async () => null };
   readonly node: NodeId;
   readonly region: Region;
   readonly layout = { partitionBits: 6, leafBits: 4 };

@@ -1,4 +1,3 @@
-import { POLICY_AUTHOR } from "../../../src/core/conflicts/settled.ts";
 import { assert } from "../../../src/core/kernel/assert.ts";
 import { type Rng, seededRng } from "../../../src/core/kernel/rng.ts";
 import { clientAt } from "../../cluster/placement/records-kit.ts";
@@ -37,6 +36,8 @@ class Life {
   readonly #parts: { readonly name: string; readonly added: Outcome; readonly removed: Outcome }[] = [];
   /** For each contested key, each node's reply to SET NX. */
   readonly #contests: Map<string, Value>[] = [];
+  /** `key=value` for each read of a contested key. */
+  readonly #shown = new Set<string>();
 
   constructor(c: SimCluster, seed: number) {
     this.#c = c;
@@ -105,6 +106,13 @@ class Life {
     return replies.at(-1) ?? null;
   }
 
+  /** Keeps reading a contested key at a contender's node, where that contender's value would show first. */
+  async #readUntil(reply: Promise<Value>, node: string, key: string): Promise<void> {
+    const isReplied = reply.then(() => true);
+    for (let pauseMs = 10; !(await Promise.race([isReplied, this.#c.kernel.sleep(pauseMs)])); pauseMs *= 1.3)
+      this.#open.push(this.#send(node, `GET ${key}`).then((value) => this.#shown.add(`${key}=${value}`)));
+  }
+
   async #command(kind: string, node: string, step: number): Promise<void> {
     if (kind === "contest") {
       const replies = new Map<string, Value>();
@@ -112,7 +120,9 @@ class Life {
       const contend = async (name: string): Promise<void> => {
         // Without a pause, timestamps are often equal.
         await this.#c.kernel.sleep(pick([0, 0, 0, 100, 300, 8_000], this.#rng));
-        replies.set(name, await this.#send(name, `SET ${key} ${name} NX EX ${LOCK_SECONDS}`));
+        const reply = this.#send(name, `SET ${key} ${name} NX EX ${LOCK_SECONDS}`);
+        await this.#readUntil(reply, name, key);
+        replies.set(name, await reply);
       };
       await Promise.all(this.#c.names.map(contend));
     } else if (kind === "incr" || kind === "multi") {
@@ -152,11 +162,11 @@ class Life {
       const winners = [...replies.values()].filter((reply) => reply === "+OK").length;
       assert(winners <= 1, `two winners: ${text}`);
       assert(winners === 0 || holder !== null, `the winner's key is gone: ${text}`);
-      const reply = replies.get(String(holder));
-      if (reply === undefined || reply === "+OK" || outcomeOf(reply) === "unknown") continue;
-      // A policy that resolves the conflict writes a new value, which no withdrawal removes.
-      const history = await clientAt(this.#c, this.#c.names[0] as string)(`GET /v1/history/redis/lock${at}`);
-      assert(history.text.includes(`"author":"${POLICY_AUTHOR}`), `a loser's value stays: ${text}`);
+      this.#shown.add(`lock${at}=${holder}`);
+      for (const [name, reply] of replies)
+        if (reply === null || outcomeOf(reply) === "refused")
+          assert(!this.#shown.has(`lock${at}=${name}`), `the value of the loser ${name} was read: ${text}`);
+      assert(winners === 0 || replies.get(String(holder)) === "+OK", `the winner's value was displaced: ${text}`);
     }
   }
 }
