@@ -23,10 +23,8 @@ const records = existsSync(RECORDS)
 const leftOut = (process.env.CI_LEFT_OUT?.split("\n").filter(Boolean) ?? []).map((path) => basename(path, ".test.ts"));
 /** Why a client has no new line. */
 const untried = [];
-// No test writes the page's last section.
-const [tables, rest = ""] = (existsSync(PAGE) ? readFileSync(PAGE, "utf8") : "").split(
-  /(?=\n## Results of s3-tests\n)/,
-);
+// No test writes the page's last sections, whose headings begin with "Results of".
+const [tables, ...rest] = (existsSync(PAGE) ? readFileSync(PAGE, "utf8") : "").split(/(?=\n## Results of )/);
 const before = linesIn(tables);
 const now = new Map(
   [...new Set(records.map(keyOf))].map((key) => [key, lineOf(key)]).filter(([, line]) => line !== undefined),
@@ -35,7 +33,7 @@ const now = new Map(
 if (process.argv[2] === "--write") {
   // Who runs the tests of one client leaves the others as they are.
   const all = new Map([...before, ...now]);
-  writeFileSync(PAGE, pageOf(all) + rest);
+  writeFileSync(PAGE, pageOf(all) + rest.join(""));
   for (const why of untried) console.log(`${PAGE}: ${why}`);
   console.log(`${PAGE}: ${all.size} clients, ${now.size} of them from ${RECORDS}`);
 } else report();

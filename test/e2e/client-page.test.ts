@@ -43,9 +43,10 @@ test("a client's line joins what all its test files saw, each thing once", () =>
   expect(failures()).toEqual([]);
 });
 
-test("the results of s3-tests stay below the tables, and their rows are no clients", () => {
+test("the results of other suites stay below the tables, and their rows are no clients", () => {
   const page = join(folder, "docs/protocols/clients.md");
-  const results = "\n## Results of s3-tests\n| why they fail | tests |\n|---|---|\n| no locks | `lock_*` |\n";
+  const table = "| why they fail | tests |\n|---|---|\n| no locks | `lock_*` |\n";
+  const results = `\n## Results of one suite\n${table}\n## Results of s3-tests\n${table}`;
   writeFileSync(page, `# Clients\n${results}`);
   record("one", ["edits"], { triedIn: ["one"] });
   written();

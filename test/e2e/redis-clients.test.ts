@@ -6,7 +6,7 @@ import { ANSWER_MS, freePorts, RealCluster, until } from "./cluster.ts";
 import { missing } from "./faults.ts";
 import { FOLDER, NPM_NEEDS, redisClient } from "./redis/libraries.ts";
 
-// Libraries for sessions, caches and rate limits run the same script at a real node and at a real Valkey.
+// Libraries for sessions, caches, rate limits, locks and broadcasts run the same script at a real node and at a real Valkey.
 
 /** For each check: its name in docs/protocols/clients.md, and the result that both servers must give. */
 const CHECKS = {
@@ -30,20 +30,28 @@ const CHECKS = {
   throttleInRails: ["throttles through Rails' cache", [200, 200, 200, 429, 200]],
   ban: ["Fail2Ban", [403, 200, 403, 403]],
   reset: ["`reset!`", [200, 200]],
+  concurrentIncrements: ["concurrent increments", 40],
+  simultaneous: ["exactly the limit of simultaneous requests passes", [3, 17]],
+  window: ["a new window", [429, 200]],
+  points: ["`penalty` and `reward`", 2],
+  block: ["`block`", [429, true]],
+  resetUser: ["resets a user", 200],
+  exclude: ["one of many clients at a node gets a lock", 1],
+  extend: ["extends a lock", true],
+  unlock: ["releases a lock", true],
+  refresh: ["refreshes a session once for simultaneous requests", [[202, 202, 202, 202], 1]],
+  broadcast: ["broadcasts to all and to rooms", ["for bob", [0xff, 0]]],
+  acknowledge: ["acknowledgements", ["ada", "bob"]],
+  fetchSockets: ["`fetchSockets`", ["ada", "bob"]],
 } as const;
 type Check = keyof typeof CHECKS;
 
 /** Results that make a library behave differently at Starling, and what the page says about them. */
 const DIFFERENCES = {
-  lostIncrements: {
-    valkey: 0,
-    starling: 1,
-    text: "`incr` and `decr` lose concurrent increments: when their script is refused, they read the value and write it back (Django's own backend uses `INCRBY`)",
-  },
-  unlock: {
-    valkey: "released",
-    starling: expect.stringContaining("doesn't support EVALSHA"),
-    text: "`lock()` takes the lock but can't release it, which needs a script",
+  movingWindow: {
+    valkey: 200,
+    starling: expect.stringContaining("doesn't support LINDEX"),
+    text: "the strategy `moving-window` fails, because it needs lists",
   },
   savesUnchanged: {
     valkey: true,
@@ -78,20 +86,37 @@ const DJANGO = {
 
 const SESSIONS = ["signIn", "change", "renew", "signOut"] as const;
 const CACHE = ["values", "many", "delete", "expiry", "clear"] as const;
+const LIMITER = ["throttle", "simultaneous", "window"] as const;
+
+const npm = (name: string, checks: readonly Check[]): Library => ({
+  name,
+  needs: NPM_NEEDS,
+  command: [process.execPath, "ask.mjs", name],
+  checks,
+});
 
 const LIBRARIES: readonly Library[] = [
   // First, because without a namespace it iterates over all keys.
+  npm("@keyv/redis", [...CACHE, "iterate"]),
+  npm("connect-redis", [...SESSIONS, "rotate", "list"]),
+  npm("rate-limiter-flexible", [...LIMITER, "points", "block", "resetUser"]),
+  npm("rate-limit-redis", [...LIMITER, "resetUser"]),
+  npm("@fastify/rate-limit", LIMITER),
+  npm("@nest-lab/throttler-storage-redis", LIMITER),
+  npm("redlock", ["exclude", "extend", "unlock"]),
+  npm("@socket.io/redis-adapter", ["broadcast", "acknowledge", "fetchSockets"]),
   {
-    name: "@keyv/redis",
-    needs: NPM_NEEDS,
-    command: [process.execPath, "ask.mjs", "@keyv/redis"],
-    checks: [...CACHE, "iterate"],
+    name: "oauth2-proxy",
+    needs: { "oauth2-proxy": "oauth2-proxy of conda-forge" },
+    command: [process.execPath, "oauth2-proxy.mjs"],
+    checks: ["signIn", "refresh", "signOut"],
   },
   {
-    name: "connect-redis",
-    needs: NPM_NEEDS,
-    command: [process.execPath, "ask.mjs", "connect-redis"],
-    checks: [...SESSIONS, "rotate", "list"],
+    name: "Flask-Limiter",
+    needs: debian("python3-flask-limiter", "python3-redis"),
+    command: ["/usr/bin/python3", "ask.py", "flask_limiter"],
+    checks: LIMITER,
+    differences: ["movingWindow"],
   },
   {
     name: "PHP sessions (phpredis)",
@@ -122,8 +147,7 @@ const LIBRARIES: readonly Library[] = [
     name: "django-redis",
     needs: debian("python3-django-redis"),
     command: ["/usr/bin/python3", "ask.py", "django_redis"],
-    checks: [...CACHE, "add", "count", "touch", "patterns"],
-    differences: ["lostIncrements", "unlock"],
+    checks: [...CACHE, "add", "count", "touch", "patterns", "concurrentIncrements", "extend", "unlock"],
   },
   {
     name: "Rails cache",

@@ -2,6 +2,7 @@
 import { once } from "node:events";
 import { readFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
+import { fastifyRateLimit, nestThrottler, rateLimiterFlexible, rateLimitRedis, redlock } from "./limiters.mjs";
 
 const [library, port] = process.argv.slice(2);
 const url = `redis://127.0.0.1:${port}`;
@@ -84,6 +85,34 @@ async function keyvRedis() {
   return got;
 }
 
+async function socketIo() {
+  const { startChat } = await import("./chat.mjs");
+  const [ada, bob] = await Promise.all([startChat(url, "ada"), startChat(url, "bob")]);
+  const users = async () => (await ada.server.fetchSockets()).map(({ data }) => data.user).sort();
+  const got = { fetchSockets: await users() };
+  ada.server.to("ada").emit("news", "for ada");
+  ada.server.to("bob").emit("news", "for bob");
+  ada.server.emit("news", Buffer.from([0xff, 0]));
+  while (bob.received.length < 2) await sleep(10);
+  got.broadcast = [bob.received[0], [...bob.received[1]]];
+  got.acknowledge = (await ada.server.timeout(20_000).emitWithAck("who")).sort();
+  await Promise.all([ada.close(), bob.close()]);
+  return got;
+}
+
+const LIBRARIES = {
+  "@fastify/rate-limit": fastifyRateLimit,
+  "@keyv/redis": keyvRedis,
+  "@nest-lab/throttler-storage-redis": nestThrottler,
+  "@socket.io/redis-adapter": socketIo,
+  "connect-redis": connectRedis,
+  "rate-limit-redis": rateLimitRedis,
+  "rate-limiter-flexible": rateLimiterFlexible,
+  redlock,
+};
+
 const { version } = JSON.parse(readFileSync(new URL(`node_modules/${library}/package.json`, import.meta.url), "utf8"));
-const got = await { "connect-redis": connectRedis, "@keyv/redis": keyvRedis }[library]();
+const got = await LIBRARIES[library](url);
 console.log(JSON.stringify({ version, got }));
+// Socket.IO's adapter keeps a timer until the acknowledgements' time-out.
+process.exit(0);

@@ -2,6 +2,7 @@
 import json
 import sys
 import time
+from concurrent.futures import ThreadPoolExecutor
 from importlib.metadata import version
 
 import redis
@@ -49,6 +50,47 @@ def flask_session():
     visit("sign-out")
     got["signOut"] = visit("show")["name"]
     return version("Flask-Session"), got
+
+
+def flask_limiter():
+    from flask import Flask, request
+    from flask_limiter import Limiter
+
+    def application(strategy):
+        app = Flask(__name__)
+        app.config.update(TESTING=True)
+        limiter = Limiter(lambda: request.headers["user"], app=app, storage_uri=URL, strategy=strategy)
+
+        @app.get("/long")
+        @limiter.limit("3/hour")
+        def long():
+            return ""
+
+        @app.get("/brief")
+        @limiter.limit("3/second")
+        def brief():
+            return ""
+
+        return limiter, lambda path, user: app.test_client().get(path, headers={"user": user}).status_code
+
+    limiter, visit = application("fixed-window")
+
+    def visit_while(status, pause):
+        while (last := visit("/brief", "dee")) == status:
+            time.sleep(pause)
+        return last
+
+    got = {"throttle": [visit("/long", user) for user in ["ada", "ada", "ada", "ada", "bob"]]}
+    with ThreadPoolExecutor(20) as pool:
+        crowd = list(pool.map(lambda _: visit("/long", "cy"), range(20)))
+    got["simultaneous"] = [crowd.count(200), crowd.count(429)]
+    got["window"] = [visit_while(200, 0), visit_while(429, 0.1)]
+    limiter, visit = application("moving-window")
+    try:
+        got["movingWindow"] = visit("/long", "eve")
+    except redis.ResponseError as error:
+        got["movingWindow"] = str(error)
+    return version("Flask-Limiter"), got
 
 
 def configure_django(backend):
@@ -117,26 +159,14 @@ def django_redis():
     cache.set_many({"view/1": 1, "view/2": 2, "other": 3})
     cache.delete_pattern("view/*")
     got["patterns"] = [cache.get(key) for key in ["view/1", "view/2", "other"]]
-    try:
-        with cache.lock("job", timeout=600):
-            got["unlock"] = "released"
-    except redis.ResponseError as error:
-        got["unlock"] = str(error)
-
-    # If `incr` reads the value before it writes, another client increments in between.
+    with cache.lock("job", timeout=600) as lock:
+        lock.extend(600)
+        got["extend"] = server.ttl(":1:job") > 600
+    got["unlock"] = cache.lock("job", timeout=600).acquire(blocking=False)
     cache.set("race", 0)
-    read, increments = cache.client.get, 1
-
-    def read_and_interfere(*args, **options):
-        nonlocal increments
-        value = read(*args, **options)
-        server.incr(":1:race")
-        increments += 1
-        return value
-
-    cache.client.get = read_and_interfere
-    cache.incr("race")
-    got["lostIncrements"] = increments - read("race")
+    with ThreadPoolExecutor(4) as pool:
+        list(pool.map(lambda _: cache.incr("race"), range(40)))
+    got["concurrentIncrements"] = cache.get("race")
     return version("django-redis"), got
 
 
