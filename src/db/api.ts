@@ -8,6 +8,7 @@
 // 4. Turn errors into responses with `problemOf`.
 //
 // A protocol whose responses depend on the record uses `applyUpdates` in a `ShardOp`, which decides inside the write's transaction.
+// If one step depends on the result of another, it uses `runProgram`.
 // A protocol with its own data layout uses `db.rows`, which returns each concurrent value and leaves rights to the adapter.
 // `BucketMirror` keeps a bucket in memory, and a `ShardOp` runs the adapter's own code at a holder.
 
@@ -55,6 +56,7 @@ export { editSchema, editsSchema } from "./records/edits/schemas.ts";
 export { seenTermsOf } from "./records/legacy-offline/batch.ts";
 export { LOCKS_BUCKET } from "./records/locks.ts";
 export { createByMajority } from "./records/majority-create.ts";
+export { type ProgramRecords, runProgram } from "./records/program.ts";
 export type { Read } from "./records/read.ts";
 export type { SeenClaim } from "./records/seen.ts";
 export {

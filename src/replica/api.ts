@@ -12,6 +12,7 @@ import type { DocumentStore } from "./read/documents.ts";
 import type { ReplicaEvent } from "./read/event-bus.ts";
 import type { VectorSummaries } from "./read/vector-summaries.ts";
 import type { WriterSums } from "./read/writer-sums.ts";
+import type { Program } from "./types/program.ts";
 import type { ClientWrite, Deletion, Page, PartitionSeen, PeerHint, ReadResult, WriteResult } from "./types/records.ts";
 import type { ReplicaSet } from "./types/replica-set.ts";
 import type { Loss, PeerSync, Ready, RepairProgress, ReplicaSizes, ReplicaStatus } from "./types/status.ts";
@@ -33,6 +34,7 @@ export { asOneWriter, type WriterSums, writerSumsOf } from "./read/writer-sums.t
 export { detoursOf } from "./status/detours.ts";
 export { isPlaceholder, placeholderOf, randomOfActor } from "./types/abbreviated-actors.ts";
 export { mustBeOpen } from "./types/bucket-rules.ts";
+export type { Program, ProgramRows } from "./types/program.ts";
 export * from "./types/records.ts";
 export { RetiredActors, type RunsBefore } from "./types/retired-actors.ts";
 export type * from "./types/status.ts";
@@ -85,6 +87,9 @@ export interface ReplicaApi {
    *  @param isAtomic either all requests are applied together, at every node, or none is: then each result is the same
    *  refusal */
   writeAll(requests: readonly ClientWrite[], isAtomic?: boolean): Promise<(WriteResult | Error)[]>;
+  /** Runs a program, and commits its writes as one atomic batch. Resolves with the writes that changed something. Rejects
+   *  if the program was aborted. */
+  runProgram(program: Program): Promise<WriteResult[]>;
 
   /** Applies log entries as other nodes send them. Resolves with the gaps that keep some of them from being applied. */
   receive(bodies: readonly Uint8Array[]): Promise<Received>;

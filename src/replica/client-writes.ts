@@ -1,7 +1,7 @@
 import { type Dot, dotKey, lastSeq, namesSomething, type Row } from "../../crdt/index.ts";
 import { present } from "../core/kernel/assert.ts";
 import type { ActorId } from "../core/kernel/ids.ts";
-import { type ClientWrite, RefusedItem, type WriteResult } from "./api.ts";
+import { type ClientWrite, type Program, type ProgramRows, RefusedItem, type WriteResult } from "./api.ts";
 import { mayMissShares } from "./escrow/moved-shares.ts";
 import { mayNeedShares } from "./escrow/share-transfers.ts";
 import { type ExpiryFilter, withEnd } from "./expiry/expiry-filter.ts";
@@ -93,6 +93,24 @@ export class ClientWrites {
       if (result instanceof Error) return result;
       return (result.isPacked ? packedResultOf : resultOf)(result, this.#parts.expiryFilter);
     });
+  }
+
+  async runProgram({ keys, run }: Program): Promise<WriteResult[]> {
+    const { escrow, expiryFilter, ofNode } = this.#parts;
+    for (const { bucket } of keys) this.#options.owners.mustServe(bucket);
+    // Nobody knows yet whether the program sets a TTL.
+    if (keys.length > 0 && ofNode.clockCheck.isPending) await ofNode.clockCheck.waitForComparison();
+    if (this.#forwardedReads.hasAny())
+      await this.#forwardedReads.arrived(keys.map((key) => ({ ...key, seen: "blind" })));
+    const admitting = (rows: ProgramRows): ProgramRows => ({
+      ...rows,
+      write: (request) => {
+        this.#admit(request);
+        rows.write(request);
+      },
+    });
+    const writes = await escrow.runProgram({ keys, run: (rows) => run(admitting(rows)) });
+    return writes.map(({ accepted }) => resultOf(accepted, expiryFilter));
   }
 }
 

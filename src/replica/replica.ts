@@ -11,6 +11,7 @@ import type {
   PartitionSeen,
   PeerHint,
   PeerSync,
+  Program,
   ReadResult,
   RepairProgress,
   ReplicaApi,
@@ -262,6 +263,10 @@ export class Replica implements ReplicaApi {
 
   writeAll(requests: readonly ClientWrite[], isAtomic = false): Promise<(WriteResult | Error)[]> {
     return this.#writes.writeAll(requests, isAtomic);
+  }
+
+  runProgram(program: Program): Promise<WriteResult[]> {
+    return this.#writes.runProgram(program);
   }
 
   /** Applies log entries in the form in which peers send them. Used for entries from backups. */

@@ -1,4 +1,5 @@
-import { present } from "../../core/kernel/assert.ts";
+import { InputError, present } from "../../core/kernel/assert.ts";
+import { hasFeature } from "../../core/kernel/features.ts";
 import { ProblemError } from "../../core/kernel/problem-error.ts";
 import type { ClientWrite, WriteResult } from "../../replica/api.ts";
 import type { Pins } from "../../replica/chunks/chunk-store.ts";
@@ -9,7 +10,7 @@ import type { Context } from "../context.ts";
 import type { LocalShard } from "../local-shard.ts";
 import { wroteOf } from "../shard/write-position.ts";
 import { Attaching } from "./attach.ts";
-import { mayNameFile, type Origin, setsFileField } from "./references.ts";
+import { mayNameFile, type Origin, refusingFileIds, setsFileField } from "./references.ts";
 import { chunksOfFiles } from "./staging.ts";
 
 // Writes clients' values to their replica, and first attaches the files that they name. A write without files passes
@@ -38,6 +39,14 @@ export function writeAllWithFiles(
   const requests = writes.map((write) => withStockOpening(local, context, write));
   if (!requests.some(namesFile)) return local.replica.writeAll(requests, isAtomic);
   return attachAndWrite(local, context, requests, isAtomic, origin);
+}
+
+/** For a write that is made inside the writer, which can't wait for the chunks of a file. */
+export function withoutFiles(local: LocalShard, write: ClientWrite): ClientWrite {
+  if (!namesFile(write) || !hasFeature(local.plane.state, "files")) return write;
+  if (write.ops.some(mayNameFile))
+    throw new InputError("bad-value", "this value names a file, and only the HTTP API can write such a value");
+  return { ...write, judge: refusingFileIds(write.judge, write.ops.filter(setsFileField), "client") };
 }
 
 async function attachAndWrite(

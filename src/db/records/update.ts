@@ -7,7 +7,7 @@ import { type ClientWrite, type CurrentRecord, RefusedItem, type WriteResult } f
 import { Semaphore } from "../../storage/mutex.ts";
 import type { RowKey } from "../../storage/store.ts";
 import { notMet, waitsFor } from "../consistency/durability.ts";
-import { writeLevel } from "../consistency/levels.ts";
+import { type WriteLevel, writeLevel } from "../consistency/levels.ts";
 import { isReadable, mustBeReadable } from "../consistency/readiness.ts";
 import { isPlain, meetSession } from "../consistency/session.ts";
 import type { Context } from "../context.ts";
@@ -89,7 +89,7 @@ export async function readState(local: LocalShard, context: Context, key: RowKey
   return stateOf(read, local.policies.of(key.bucket, key.key), Math.floor(local.env.clock.wallMs()));
 }
 
-function stateOf(found: Expiring, policy: Policy, nowMs: number): RecordState {
+export function stateOf(found: Expiring, policy: Policy, nowMs: number): RecordState {
   return { row: found.row, expiresMs: shownExpiryOf(found, policy), phases: found.phases, nowMs, policy };
 }
 
@@ -102,7 +102,7 @@ export async function applyUpdates(
 ): Promise<UpdateResults> {
   if (isAtomic) requireFeature(local.plane.state, "atomicBatches", "atomic batches");
   const awaited = writeLevel(local, context, bucket);
-  const requests = updates.map((update) => requestOf(local, context, bucket, update));
+  const requests = updates.map((update) => revisingRequestOf(local, context, bucket, update));
   if (!isReadable(local)) await mustBeReadable(local);
   if (!isPlain(local, context, bucket)) {
     const reads = updates.filter(({ isRead }) => isRead);
@@ -111,31 +111,49 @@ export async function applyUpdates(
   const results = await writeAllWithFiles(local, context, requests, isAtomic);
   const first = present(results[0], "there are updates");
   if (isAtomic && first instanceof Error) throw first instanceof RefusedItem ? first.refusal : first;
-  if (awaited.level === "auto" && !local.replica.durability.secondReplica.isPossible)
-    return { results, unmet: undefined };
-  const positions = results.flatMap((result, at) =>
-    result instanceof Error || !updates[at]?.ops ? [] : [wroteOf(result)],
-  );
-  if (positions.length === 0) return { results, unmet: undefined };
-  const [wrote, isNew] = [joinSeen(positions), positions.some((position) => position.isNew)];
-  const isMet = (await waitsFor(local, awaited, wrote, isNew)) ?? true;
-  return { results, unmet: isMet ? undefined : notMet(local, awaited, wrote, "a retry would apply it again") };
+  const written = results.filter((result, at): result is WriteResult => !(result instanceof Error) && !!updates[at]?.ops);
+  return { results, unmet: await awaitLevel(local, awaited, written) };
 }
 
-function requestOf(local: LocalShard, { caller, requestId }: Context, bucket: string, update: Update): ClientWrite {
-  const { key, ops } = update;
+/** Resolves with the error for the client if the writes don't reach their consistency level. */
+export async function awaitLevel(
+  local: LocalShard,
+  awaited: WriteLevel,
+  results: readonly WriteResult[],
+): Promise<Error | undefined> {
+  if (results.length === 0 || (awaited.level === "auto" && !local.replica.durability.secondReplica.isPossible))
+    return undefined;
+  const positions = results.map(wroteOf);
+  const [wrote, isNew] = [joinSeen(positions), positions.some((position) => position.isNew)];
+  const isMet = (await waitsFor(local, awaited, wrote, isNew)) ?? true;
+  return isMet ? undefined : notMet(local, awaited, wrote, "a retry would apply it again");
+}
+
+/** The request with the update's usual operations. Throws if the caller has no right to the record. */
+export function requestOf(
+  local: LocalShard,
+  { caller, requestId }: Context,
+  bucket: string,
+  { key, ops }: Pick<Update, "key" | "ops">,
+): ClientWrite {
   caller.mustRecord(ops ? "write" : "read", bucket, key);
-  const revise = (current: CurrentRecord): Pick<ClientWrite, "ops" | "life"> | null => {
-    const change = update.decide(stateOf(current, local.policies.of(bucket, key), current.nowMs));
-    if (!change) return null;
-    if (change.ops.length === 0) mustBeNoHold(current.row);
-    const { ttlMs } = change;
-    return { ops: change.ops, life: ttlMs === undefined || ttlMs === "kept" ? ttlMs : lifeOf(local, ttlMs) };
-  };
-  const life = update.setsTtl ? ANY_TTL : undefined;
-  const request = { bucket, key, ops: ops ?? [], seen: "blind", author: caller.name, requestId, life, revise } as const;
+  const request = { bucket, key, ops: ops ?? [], seen: "blind", author: caller.name, requestId } as const;
   const judge = ops && judgeOf(local, caller, request);
   return judge ? { ...request, judge } : request;
+}
+
+/** What a request writes for a change of this row. */
+export function writeOf(local: LocalShard, row: Row, { ops, ttlMs }: Change): Pick<ClientWrite, "ops" | "life"> {
+  if (ops.length === 0) mustBeNoHold(row);
+  return { ops, life: ttlMs === undefined || ttlMs === "kept" ? ttlMs : lifeOf(local, ttlMs) };
+}
+
+function revisingRequestOf(local: LocalShard, context: Context, bucket: string, update: Update): ClientWrite {
+  const revise = (current: CurrentRecord): Pick<ClientWrite, "ops" | "life"> | null => {
+    const change = update.decide(stateOf(current, local.policies.of(bucket, update.key), current.nowMs));
+    return change && writeOf(local, current.row, change);
+  };
+  return Object.assign(requestOf(local, context, bucket, update), { life: update.setsTtl ? ANY_TTL : undefined, revise });
 }
 
 /** Stands for the TTL until the update has decided on it. */

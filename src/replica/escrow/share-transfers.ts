@@ -9,10 +9,11 @@ import type { RowKey, Store, StoreState } from "../../storage/store.ts";
 import type { RowReader } from "../read/reader.ts";
 import { isAuxRow } from "../rows/aux-rows.ts";
 import { TAKE_SHARE } from "../sync/messages.ts";
+import type { Program, ProgramRows } from "../types/program.ts";
 import type { ClientWrite } from "../types/records.ts";
 import { ignoreTransient, isTransient } from "../types/transient-errors.ts";
 import { Unavailable } from "../types/unavailable.ts";
-import type { Accepted } from "../write/jobs.ts";
+import type { Accepted, ProgramWrite } from "../write/jobs.ts";
 import type { Published } from "../write/pipeline.ts";
 import { isLost } from "./lost-shares.ts";
 import { mayMissShares, withSeenCounts } from "./moved-shares.ts";
@@ -60,6 +61,18 @@ export interface EscrowTransfersOptions extends ShareExchangeOptions {
 
 /** A setting that is saved once any share has existed. A node without it need not scan for shares when it leaves. */
 const HAS_SHARES_SETTING = "counters.shared";
+
+/** Aborts a program until this node has asked other nodes for their shares. */
+class Shortage extends Error {
+  readonly counter: Counter;
+  readonly refusal: OutOfBounds;
+
+  constructor(counter: Counter, refusal: OutOfBounds) {
+    super(refusal.message);
+    this.counter = counter;
+    this.refusal = refusal;
+  }
+}
 
 /** Moves shares of bounded counters to the nodes that use them: as a prefetch, or while a write waits. */
 export class EscrowTransfers {
@@ -160,14 +173,51 @@ export class EscrowTransfers {
       if (hasFound) continue;
       if (outcome === "pending" && shortageIn(results))
         return results.map(() => new Unavailable("catching-up", STILL_FETCHING));
-      const holders = {
-        isOwn: this.exchange.isOwn,
-        isLost: (share: Held) => isLost(share, this.#options),
-        whyNot: this.#whyNot,
-      };
-      return results.map((result) => explainRefusal(result, holders));
+      return results.map((result) => this.#explain(result));
     }
     return results;
+  }
+
+  /** Like `Pipeline.runProgram`. If this node's share is too small for a write, the program runs again with what other
+   *  nodes give. Only if that is too little, the program sees the refusal. */
+  async runProgram({ keys, run }: Program): Promise<ProgramWrite[]> {
+    const { pipeline, env } = this.#options;
+    const untilMs = env.clock.monotonicMs() + FIND_MS;
+    const exhausted = new Set<string>();
+    const stoppingIfShort = (rows: ProgramRows): ProgramRows => ({
+      ...rows,
+      write: (request) => {
+        try {
+          rows.write(request);
+        } catch (error) {
+          if (!(error instanceof OutOfBounds)) throw error;
+          const counter = { bucket: request.bucket, key: request.key, path: error.path };
+          const isFinal = exhausted.has(idOf(counter, error.side));
+          throw isFinal ? this.#explain(error) : rows.abort(new Shortage(counter, error));
+        }
+      },
+    });
+    for (;;) {
+      const { wasLevel } = pipeline.runs;
+      try {
+        const writes = await pipeline.runProgram({ keys, run: (rows) => run(stoppingIfShort(rows)) });
+        for (const { request, accepted } of writes) this.#afterWrite(request, accepted);
+        return writes;
+      } catch (error) {
+        if (!(error instanceof Shortage)) throw error;
+        const outcome = await this.#obtain(error.counter, error.refusal, untilMs);
+        if (outcome === "received" || (!wasLevel && pipeline.runs.wasLevel)) continue;
+        if (outcome === "pending") throw new Unavailable("catching-up", STILL_FETCHING);
+        // A program may try thousands of counters, and must not run again for each.
+        if (exhausted.size > 0 && env.clock.monotonicMs() >= untilMs) throw this.#explain(error.refusal);
+        exhausted.add(idOf(error.counter, error.refusal.side));
+      }
+    }
+  }
+
+  #explain(result: Accepted | Error): Accepted | Error {
+    const { isOwn } = this.exchange;
+    return explainRefusal(result, { isOwn, isLost: (share) => isLost(share, this.#options), whyNot: this.#whyNot });
   }
 
   /** Tries to get the rights that a refused write lacks. */

@@ -61,11 +61,12 @@ export class ClockCheck {
       const { life, bucket } = request;
       const setsExpiry = typeof life === "object" ? life !== null : ttls.has(bucket);
       const row = setsExpiry ? null : await stored(request);
-      if (setsExpiry || (row && mayExpire(row))) return this.#waitForComparison();
+      if (setsExpiry || (row && mayExpire(row))) return this.waitForComparison();
     }
   }
 
-  async #waitForComparison(): Promise<void> {
+  /** Throws Unavailable when the comparison takes too long. */
+  async waitForComparison(): Promise<void> {
     const { clock, timers } = this.#options.env;
     const untilMs = clock.monotonicMs() + WAIT_MS;
     while (this.isPending) {

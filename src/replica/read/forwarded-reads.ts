@@ -44,7 +44,7 @@ export class ForwardedReads {
 
   /** Resolves when this node has what forwarded reads returned for these records. Throws Unavailable when that takes
    *  too long. */
-  async arrived(requests: readonly ClientWrite[]): Promise<void> {
+  async arrived(requests: readonly Pick<ClientWrite, "bucket" | "key" | "seen">[]): Promise<void> {
     // A write with a causal context replaces exactly what its author saw, even if those values haven't arrived.
     const ids = requests.filter(({ seen }) => seen === "blind").map(rowId);
     const wanted = ids.flatMap((id) => {

@@ -10,12 +10,20 @@ import type { Transaction } from "./transaction.ts";
 export function together<T>(batch: Transaction, rows: readonly string[], write: (batch: Transaction) => T): T {
   const trial = batch.trial(rows);
   const tried = write(trial);
-  if (trial.places > MAX_GROUP)
+  mustFitGroup(trial);
+  return trial.log.length === 0 ? tried : repeatTrial(batch, trial, write);
+}
+
+export function mustFitGroup({ places }: Transaction): void {
+  if (places > MAX_GROUP)
     throw new InputError(
       "too-many-items",
-      `writes that count together are at most ${MAX_GROUP}, not ${trial.places}; each ${MAX_EARLY_REMOVES} values that one replaces or removes count as one`,
+      `writes that count together are at most ${MAX_GROUP}, not ${places}; each ${MAX_EARLY_REMOVES} values that one replaces or removes count as one`,
     );
-  if (trial.log.length === 0) return tried;
+}
+
+/** The real run of `together`. `write` must make the entries that the trial has. */
+export function repeatTrial<T>(batch: Transaction, trial: Transaction, write: (batch: Transaction) => T): T {
   try {
     return batch.together(groupsOf(trial.log), () => write(batch));
   } catch (cause) {

@@ -296,6 +296,6 @@ function notCommitted(): Unavailable {
 
 function reject(job: Job, error: Error): void {
   if (job.kind === "write") job.done(job.requests.map(() => error));
-  else if (job.kind === "entries") job.done(error);
-  else job.failed(error);
+  else if (job.kind === "alone") job.failed(error);
+  else job.done(error);
 }

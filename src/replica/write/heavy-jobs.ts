@@ -28,25 +28,27 @@ export function divide(jobs: readonly BatchJob[]): BatchJob[] | null {
   const [job] = jobs;
   if (!job || jobs.length > 1) return jobs.map((each) => ({ ...each, heavy: "bounded" }));
   if (job.kind === "entries") return job.entries.length > 1 ? divideEntries(job) : null;
-  return job.requests.length > 1 && !job.isAtomic ? divideWrites(job) : null;
+  return job.kind === "write" && job.requests.length > 1 && !job.isAtomic ? divideWrites(job) : null;
 }
 
 /** For an indivisible job that doesn't fit even by itself. A single record must stay writable, and a peer's entries
  *  must be applied, so only an atomic write to several records is refused. Returns the jobs that remain to be run. */
 export function refuseOrForce(job: BatchJob, { weightMax }: RowsTooHeavy): BatchJob[] {
-  if (job.kind === "entries" || !job.isAtomic || countRecords(job) < 2) return [{ ...job, heavy: "unbounded" }];
+  if (job.kind === "entries" || countAtomicRecords(job) < 2) return [{ ...job, heavy: "unbounded" }];
   // Released offline clients halve their batches after this error type.
   const refusal = new InputError(
     "body-too-large",
     `the stored records of this atomic batch need more than ${Math.floor(weightMax / 2 ** 20)} MiB of memory together: split the batch, or give the nodes more memory`,
   );
-  job.done(job.requests.map(() => refusal));
+  if (job.kind === "program") job.done(refusal);
+  else job.done(job.requests.map(() => refusal));
   return [];
 }
 
 /** A device's mark doesn't count, because the device can't send an edit without it. */
-function countRecords({ requests }: WriteJob): number {
-  return new Set(requests.filter(({ key }) => !isMarkKey(key)).map(rowId)).size;
+function countAtomicRecords(job: Exclude<BatchJob, EntriesJob>): number {
+  if (job.kind === "program") return job.program.keys.length;
+  return job.isAtomic ? new Set(job.requests.filter(({ key }) => !isMarkKey(key)).map(rowId)).size : 0;
 }
 
 /** The members of an atomic group wait in their partitions' buffers for the last one, so they still appear together. */

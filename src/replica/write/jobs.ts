@@ -2,7 +2,8 @@ import type { Digest, Entry, Row, VersionVector } from "../../../crdt/index.ts";
 import type { ActorId } from "../../core/kernel/ids.ts";
 import type { Receipt } from "../idempotency/receipts.ts";
 import type { KeyLocation } from "../rows/row-ids.ts";
-import type { Write } from "../types/records.ts";
+import type { Program } from "../types/program.ts";
+import type { ClientWrite, Write } from "../types/records.ts";
 
 // The queue items of the write pipeline, and the rule by which they are batched into transactions.
 
@@ -21,6 +22,12 @@ export type Accepted = {
   /** The dots of the expiry times that the row had before a write with a causal context. Readers never see them. */
   readonly hiddenDots?: ReadonlySet<string> | undefined;
 };
+
+/** A write of a program, with its result. */
+export interface ProgramWrite {
+  readonly request: ClientWrite;
+  readonly accepted: Accepted;
+}
 
 /** The result of pushed entries: the gaps to request, by partition and actor, from the first missing seq on. */
 export interface Received {
@@ -43,6 +50,7 @@ export type Job =
       checks?: { steps: number };
       done: (results: (Accepted | Error)[]) => void;
     }
+  | { kind: "program"; program: Program; heavy?: Heavy; done: (result: ProgramWrite[] | Error) => void }
   | { kind: "entries"; entries: readonly Entry[]; heavy?: Heavy; done: (result: Received | Error) => void }
   | { kind: "alone"; run: () => Promise<void>; failed: (error: Error) => void };
 
@@ -58,6 +66,7 @@ const REMOVES_PER_ITEM = 256;
 
 function itemsOf(job: BatchJob): number {
   if (job.kind === "write") return job.requests.length;
+  if (job.kind === "program") return Math.max(1, job.program.keys.length);
   let items = job.entries.length;
   for (const { removes } of job.entries) items += Math.floor(removes.length / REMOVES_PER_ITEM);
   return items;

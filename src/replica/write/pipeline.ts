@@ -15,6 +15,7 @@ import type { Partition } from "../rows/partitions.ts";
 import type { KeyLocation } from "../rows/row-ids.ts";
 import { KeyLocator, rowId } from "../rows/row-ids.ts";
 import { VectorPacker } from "../rows/stored-vectors.ts";
+import type { Program } from "../types/program.ts";
 import type { Write } from "../types/records.ts";
 import type { ReplicaSet } from "../types/replica-set.ts";
 import { Traces } from "../types/traces.ts";
@@ -22,7 +23,7 @@ import { Unavailable } from "../types/unavailable.ts";
 import type { ConflictChange } from "./conflict-tracker.ts";
 import { GroupCommit } from "./group-commit.ts";
 import { RowsTooHeavy } from "./heavy-jobs.ts";
-import type { Accepted, Received } from "./jobs.ts";
+import type { Accepted, ProgramWrite, Received } from "./jobs.ts";
 import { OwnActors } from "./own-actors.ts";
 import { Planner } from "./planner.ts";
 import { CommittedRowCache } from "./row-cache.ts";
@@ -154,9 +155,7 @@ export class Pipeline {
 
   /** @param isAtomic either all requests are applied or none is; if none is, each result is the same refusal */
   write(requests: readonly Write[], isAtomic = false): Promise<(Accepted | Error)[]> {
-    if (this.#queuedWrites + requests.length > this.queuedWritesMax)
-      throw new Unavailable("overloaded", "too many writes wait for this node's disk; try again shortly");
-    this.#queuedWrites += requests.length;
+    this.#enqueue(requests.length);
     return new Promise((resolve) => {
       const done = (results: (Accepted | Error)[]): void => {
         this.#queuedWrites -= requests.length;
@@ -165,6 +164,26 @@ export class Pipeline {
       };
       this.#loop.push({ kind: "write", requests, isAtomic, done });
     });
+  }
+
+  /** Resolves with the program's writes. Rejects if it was aborted. */
+  runProgram(program: Program): Promise<ProgramWrite[]> {
+    return new Promise((resolve, reject) => {
+      this.#enqueue(1);
+      const done = (result: ProgramWrite[] | Error): void => {
+        this.#queuedWrites -= 1;
+        if (result instanceof Error) return reject(result);
+        this.writes += result.length;
+        resolve(result);
+      };
+      this.#loop.push({ kind: "program", program, done });
+    });
+  }
+
+  #enqueue(writes: number): void {
+    if (this.#queuedWrites + writes > this.queuedWritesMax)
+      throw new Unavailable("overloaded", "too many writes wait for this node's disk; try again shortly");
+    this.#queuedWrites += writes;
   }
 
   /** Applies entries from peers. */

@@ -27,19 +27,21 @@ import type { Receipt } from "../idempotency/receipts.ts";
 import { compensateDuplicates } from "../legacy/compensation.ts";
 import type { KeyLocation } from "../rows/row-ids.ts";
 import { rowId } from "../rows/row-ids.ts";
+import type { Program } from "../types/program.ts";
 import type { Authorship, ClientWrite, Write } from "../types/records.ts";
 import { hasSeen, isClientWrite, RefusedItem } from "../types/records.ts";
 import type { Traces } from "../types/traces.ts";
 import { Unavailable } from "../types/unavailable.ts";
-import { together } from "./atomic-writes.ts";
+import { repeatTrial, together } from "./atomic-writes.ts";
 import { budgetRefusal } from "./check-budget.ts";
 import { writeForClient } from "./client-write.ts";
 import { isIncrement } from "./folded-counters.ts";
 import { writeForGc } from "./gc-write.ts";
-import type { Accepted, BatchJob, Job, Received } from "./jobs.ts";
+import type { Accepted, BatchJob, Job, ProgramWrite, Received } from "./jobs.ts";
 import { type Author, writeOwn } from "./local-write.ts";
 import { writeForMigration } from "./migration-write.ts";
 import type { OwnActors } from "./own-actors.ts";
+import { type ProgramTrial, tryProgram } from "./program-trial.ts";
 import { dropIfStopped, dropStoppedEarly, EntryFailed, quarantine } from "./quarantine.ts";
 import { ReceiptReader } from "./receipt-reader.ts";
 import type { Transaction, WorkingRow } from "./transaction.ts";
@@ -111,7 +113,7 @@ export class Planner {
 
   /** Returns functions that deliver the jobs' results, to be called once the batch is durable. */
   async plan(batch: Transaction, jobs: readonly BatchJob[]): Promise<(() => void)[]> {
-    const steps = jobs.map((job) => (job.kind === "write" ? job : this.#placed(batch, job)));
+    const steps = jobs.map((job) => (job.kind === "entries" ? this.#placed(batch, job) : job));
     const { partitions } = batch.context;
     if (this.#hasQuarantined)
       for (const { id, quarantined } of partitions)
@@ -119,12 +121,18 @@ export class Planner {
     const entries = this.#ready(batch, steps);
     const requests: Write[] = [];
     for (const job of jobs) if (job.kind === "write") for (const request of job.requests) requests.push(request);
-    await this.#rows.readInto(batch, [...requests, ...entries], jobs[0]?.heavy !== "unbounded");
+    const keys: RowKey[] = [...requests, ...entries];
+    for (const job of jobs) if (job.kind === "program") for (const key of job.program.keys) keys.push(key);
+    await this.#rows.readInto(batch, keys, jobs[0]?.heavy !== "unbounded");
     await this.#receipts.readInto(batch, requests, entries);
     const completions: (() => void)[] = [];
     for (const job of steps) {
       if (job.kind === "entries") completions.push(this.#receive(batch, job));
-      else {
+      else if (job.kind === "program") {
+        while (this.#turns.pause) await this.#turns.pause;
+        const result = this.#turns.run(() => this.#runProgram(batch, job.program));
+        completions.push(() => job.done(result));
+      } else {
         const writing = this.#write(batch, job);
         let next = writing.next();
         // Without a pause nothing is awaited, so an ordinary write costs no promise.
@@ -193,7 +201,7 @@ export class Planner {
 
   /** The entries that will be applied: those from peers, and buffered entries that they unblock. This depends only on
    *  the vectors. */
-  #ready(batch: Transaction, jobs: readonly ((Job & { kind: "write" }) | Arrival)[]): readonly Entry[] {
+  #ready(batch: Transaction, jobs: readonly ((Job & { kind: "write" | "program" }) | Arrival)[]): readonly Entry[] {
     const ready: Entry[] = [];
     const states = new Map<number, PartitionState>();
     const stateNow = (partition: number): PartitionState => states.get(partition) ?? batch.stateNow(partition);
@@ -280,6 +288,28 @@ export class Planner {
       if (!(error instanceof RefusedItem || error instanceof InputError)) throw error;
       return requests.map(() => error);
     }
+  }
+
+  #runProgram(batch: Transaction, program: Program): ProgramWrite[] | Error {
+    const nowMs = batch.context.expiryFilter.nowMs();
+    const start = stepsCounted();
+    let tried: ProgramTrial;
+    try {
+      tried = tryProgram(batch, program, nowMs, (trial, request) => {
+        this.#renewEndedRun(trial, request);
+        this.#writeOne(trial, request, nowMs, budgetRefusal(stepsCounted() - start, true));
+      });
+    } catch (error) {
+      // The batch is unchanged, so not even a bug in a program needs to stop the writer.
+      return error instanceof Error ? error : new Error(String(error));
+    }
+    const { trial, writes } = tried;
+    if (writes.length === 0) return [];
+    const writeAll = (on: Transaction): ProgramWrite[] =>
+      writes.map((request) => ({ request, accepted: this.#writeOne(on, request, nowMs, undefined) }));
+    if (trial.log[0]?.actor === this.#rows.actor) return repeatTrial(batch, trial, writeAll);
+    // An increment has begun a new run. The entries of a group have one actor, so the writes need another trial.
+    return orRefusal(() => together(batch, program.keys.map(rowId), writeAll));
   }
 
   #writeOne(batch: Transaction, write: Write, nowMs: number, overBudget: Error | undefined): Accepted {

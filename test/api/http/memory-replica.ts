@@ -161,6 +161,10 @@ export class MemoryReplica implements ReplicaApi {
     return result;
   }
 
+  runProgram(): never {
+    throw new Error("no route of the HTTP API runs a program");
+  }
+
   async writeAll(requests: readonly ClientWrite[]): Promise<(WriteResult | Error)[]> {
     await Promise.resolve();
     this.attempts += 1;

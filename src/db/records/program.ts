@@ -1,0 +1,146 @@
+import { EMPTY_ROW } from "../../../crdt/index.ts";
+import { InputError } from "../../core/kernel/assert.ts";
+import { requireFeature } from "../../core/kernel/features.ts";
+import { type ProgramRows, Unavailable } from "../../replica/api.ts";
+import { countSetupSteps } from "../../runtime/async/counted-work.ts";
+import { writeLevel } from "../consistency/levels.ts";
+import { isReadable, mustBeReadable } from "../consistency/readiness.ts";
+import { isPlain, meetSession } from "../consistency/session.ts";
+import type { Context } from "../context.ts";
+import { withoutFiles } from "../files/file-writes.ts";
+import { checkKey } from "../keys.ts";
+import { type LocalShard, partitionOfKey } from "../local-shard.ts";
+import { mustBeTogether } from "./colocation.ts";
+import { awaitLevel, requestOf, stateOf, type Update, writeOf } from "./update.ts";
+
+// An atomic read-modify-write over several records of one shard, for requests whose next step depends on the results
+// of earlier steps, such as a script. The program runs inside the writer, so nothing comes between its steps, and its
+// writes appear together at every node.
+
+/** The most keys of a program, declared or not. */
+const KEYS_MAX = 10_000;
+/** How often a program may run. Each run loads all undeclared keys that the run before it has named. */
+const RUNS_MAX = 8;
+/** About what an update costs (runtime/async/counted-work.ts), so that many long programs leave turns to other work. */
+const UPDATE_STEPS = 1_000;
+
+export interface RecordProgram<T> {
+  readonly bucket: string;
+  /** The keys that are loaded before the first run. */
+  readonly keys: readonly string[];
+  /** If it throws, nothing is written. It may run more than once, and only the last run counts. */
+  run(records: ProgramRecords): T;
+}
+
+export interface ProgramRecords extends Pick<ProgramRows, "nowMs" | "countWrites" | "atomically" | "abort"> {
+  /** Calls `decide` once, and writes its change. Throws what `decide` throws, or the refusal of this update, which has
+   *  then written nothing. A failure of the replica, too many writes or a key of another shard abort the program. */
+  update(update: Pick<Update, "key" | "ops" | "decide">): void;
+}
+
+export interface ProgramResult<T> {
+  readonly value: T;
+  /** Set if the writes did not reach their consistency level. They are not undone. */
+  readonly unmet: Error | undefined;
+}
+
+/** Rejects if the program was aborted. A program that writes nothing needs no right to write. */
+export async function runProgram<T>(
+  local: LocalShard,
+  context: Context,
+  { bucket, keys: declared, run }: RecordProgram<T>,
+): Promise<ProgramResult<T>> {
+  requireFeature(local.plane.state, "atomicBatches", "atomic batches");
+  const keys = new Set(declared);
+  if (!isReadable(local)) await mustBeReadable(local);
+  for (let runs = 0; runs < RUNS_MAX; runs++) {
+    if (!isPlain(local, context, bucket)) await meetReadLevel(local, context, bucket, keys);
+    const scope: Scope = { local, context, bucket, keys, missing: new Set() };
+    let value: T;
+    const runOnce = (rows: ProgramRows): void => {
+      value = run(recordsOf(scope, rows));
+      if (scope.missing.size > 0) rows.abort(new Error("the program has used keys that were not loaded"));
+    };
+    const written = await local.replica
+      .runProgram({ keys: Array.from(keys, (key) => ({ bucket, key })), run: runOnce })
+      .then(
+        (results) => ({ results, value }),
+        (error: unknown) => (scope.missing.size > 0 ? null : Promise.reject(error)),
+      );
+    if (written) {
+      const { awaited } = scope;
+      return { value: written.value, unmet: awaited && (await awaitLevel(local, awaited, written.results)) };
+    }
+    for (const key of scope.missing) keys.add(key);
+  }
+  throw new InputError(
+    "too-many-items",
+    `after ${RUNS_MAX} runs, the script still uses new keys that it doesn't declare: declare its keys`,
+  );
+}
+
+/** One run of a program. */
+interface Scope {
+  readonly local: LocalShard;
+  readonly context: Context;
+  readonly bucket: string;
+  readonly keys: ReadonlySet<string>;
+  /** Keys that the run has used, and that were not loaded. If there are any, the run is discarded. */
+  readonly missing: Set<string>;
+  /** Set by the first write. */
+  awaited?: ReturnType<typeof writeLevel>;
+}
+
+function recordsOf(scope: Scope, rows: ProgramRows): ProgramRecords {
+  const { nowMs, countWrites, atomically, abort } = rows;
+  const update: ProgramRecords["update"] = (step) => {
+    try {
+      applyUpdate(scope, rows, step);
+    } catch (error) {
+      // Another attempt or another holder may run the whole program.
+      throw error instanceof Unavailable ? abort(error) : error;
+    }
+  };
+  return { nowMs, countWrites, atomically, abort, update };
+}
+
+function applyUpdate(scope: Scope, rows: ProgramRows, update: Parameters<ProgramRecords["update"]>[0]): void {
+  const { local, context, bucket } = scope;
+  const { key } = update;
+  countSetupSteps(UPDATE_STEPS);
+  checkKey(key, local.config.limits.keyBytes);
+  const request = requestOf(local, context, bucket, update);
+  const isLoaded = scope.keys.has(key);
+  if (!isLoaded) noteMissing(scope, rows, key);
+  // The run continues as if the record were absent, so that it finds all such keys at once.
+  const current = isLoaded ? rows.read(request) : { row: EMPTY_ROW };
+  const change = update.decide(stateOf(current, local.policies.of(bucket, key), rows.nowMs));
+  if (!change || !isLoaded) return;
+  scope.awaited ??= writeLevel(local, context, bucket);
+  rows.write(withoutFiles(local, { ...request, ...writeOf(local, current.row, change) }));
+}
+
+function noteMissing({ local, bucket, keys, missing }: Scope, rows: ProgramRows, key: string): void {
+  // A program without keys runs in the shard of the empty key.
+  const [first = ""] = keys;
+  try {
+    const pair = [first, key].map((name) => ({ bucket, key: name }));
+    mustBeTogether(local, "the keys of a script", pair);
+    if (!missing.has(key) && keys.size + missing.size >= KEYS_MAX)
+      throw new InputError("too-many-items", `a script uses at most ${KEYS_MAX} keys`);
+  } catch (error) {
+    rows.abort(error);
+  }
+  missing.add(key);
+}
+
+/** Any key may be read, so each must meet the bucket's read level. */
+async function meetReadLevel(
+  local: LocalShard,
+  context: Context,
+  bucket: string,
+  keys: ReadonlySet<string>,
+): Promise<void> {
+  const partitions = new Set(Array.from(keys, (key) => partitionOfKey(local, { bucket, key })));
+  await Promise.all(Array.from(partitions, (id) => meetSession(local, context, { bucket, partition: () => id })));
+}

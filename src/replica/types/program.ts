@@ -1,0 +1,28 @@
+import type { RowKey } from "../../storage/store.ts";
+import type { ClientWrite, CurrentRecord } from "./records.ts";
+
+// An atomic read-modify-write over several records, whose writes depend on what it reads (write/program-trial.ts).
+
+export interface Program {
+  /** The records that it may read and write. */
+  readonly keys: readonly RowKey[];
+  /** Runs inside the single writer. If it throws, nothing is written. It may run more than once, and only the last run
+   *  counts. */
+  run(rows: ProgramRows): void;
+}
+
+/** The records of a running program. Valid only during `run`. */
+export interface ProgramRows {
+  /** The time of the whole program (wall ms). */
+  readonly nowMs: number;
+  /** The record after the program's writes so far. */
+  read(key: RowKey): Omit<CurrentRecord, "receipts">;
+  /** If it throws the write's refusal, nothing has changed, and the program may continue. */
+  write(request: ClientWrite): void;
+  /** How many writes the program has made. */
+  countWrites(): number;
+  /** Undoes the writes of `part` if it throws. */
+  atomically<T>(part: () => T): T;
+  /** Throws the error, and makes the program fail with it, even if the program catches it. */
+  abort(error: unknown): never;
+}
