@@ -4,7 +4,7 @@ import type { Connection } from "../../runtime/env/env.ts";
 import { type Principal, UNAUTHENTICATED } from "../../security/auth/principal.ts";
 import type { GatewayParts } from "../gateway/gateway.ts";
 import type { Words } from "./command-reader.ts";
-import type { Plan } from "./plans.ts";
+import type { Plan, ProgramPlan } from "./plans.ts";
 import { problemTypeOf, statusOf } from "./refusals.ts";
 import { binaryOfText, ReplyError } from "./replies.ts";
 
@@ -47,6 +47,11 @@ export class Client {
     return this.database === 0 ? bucket : `${bucket}-db${this.database}`;
   }
 
+  /** Who has sent the command that was last admitted. */
+  get caller(): Principal {
+    return this.#caller;
+  }
+
   get needsLogin(): boolean {
     return this.#token === null && this.#parts.access.requiresToken;
   }
@@ -79,7 +84,7 @@ export class Client {
 
   /** Checks the token, the rate limits, and each key with the right to it. The token is checked for each command, because it may have
    *  expired or been revoked. */
-  admit(words: Words, plan: Plan | null): void {
+  admit(words: Words, plan: Plan | ProgramPlan | null): void {
     const { access, config, env } = this.#parts;
     const request = this.#requestOf(words, plan);
     if (this.needsLogin) {
@@ -92,11 +97,14 @@ export class Client {
       throw new ReplyError("NOAUTH the last login on this connection was refused");
     }
     const caller = this.#admitAs(this.#token, request, "NOAUTH");
-    for (const { key } of plan?.calls ?? []) {
+    if (!plan) return;
+    const keys = "keys" in plan ? plan.keys : plan.calls.map(({ key }) => key);
+    for (const key of keys) {
       checkKey(key, config.limits.keyBytes);
-      caller.mustRecord(plan?.isWrite ? "write" : "read", this.bucket, key);
+      // Which rights a program needs shows only when it runs.
+      if ("calls" in plan) caller.mustRecord(plan.isWrite ? "write" : "read", this.bucket, key);
     }
-    if (plan && plan.calls.length > 1) caller.meter?.countMore(request, plan.calls.length - 1, env.clock.monotonicMs());
+    if (keys.length > 1) caller.meter?.countMore(request, keys.length - 1, env.clock.monotonicMs());
   }
 
   /** Writes a refusal to the audit log, whichever node has made it. Returns false if the connection must be closed: it is over its caller's
@@ -109,7 +117,7 @@ export class Client {
     return !this.#mustClose;
   }
 
-  #requestOf(words: Words, plan: Plan | null): Request {
+  #requestOf(words: Words, plan: Pick<Plan, "isWrite"> | null): Request {
     const connection = this.#connection;
     const body = { length: words.reduce((sum, { length }) => sum + length, 0) };
     const method = plan?.isWrite ? "POST" : "GET";

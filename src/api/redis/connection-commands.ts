@@ -1,8 +1,9 @@
+import type { Principal } from "../../security/auth/principal.ts";
 import { fail, integerOf, keywordOf, syntaxError, wrongArity } from "./arguments.ts";
 import type { Client } from "./client.ts";
 import type { Words } from "./command-reader.ts";
 import type { Keyspace, Scope } from "./keyspace.ts";
-import { type Hold, OK, type Reply, ReplyError } from "./replies.ts";
+import { type Hold, OK, type Replies, type Reply, ReplyError } from "./replies.ts";
 
 // The commands that name no key: those that clients send when they connect, and those about a whole database.
 
@@ -25,9 +26,32 @@ export interface ConnectionCommand {
   readonly isLogin?: boolean;
   /** True if no rate limit refuses the command. Redis never refuses it for load, so clients don't send it again. */
   readonly isUnmetered?: boolean;
-  /** True if the command may be in a transaction, because it neither reads nor changes anything. */
-  readonly isInert?: boolean;
-  run(args: Words, client: Client, server: Server, hold: Hold): Reply | Promise<Reply>;
+  /** When the command runs if it is in a transaction; if absent, it can't be in one. `at once` is for a command that
+   *  neither reads nor changes anything. A command that runs `after commit` runs only if there is a commit. Scripts can
+   *  call such a command, too, and get the reply 0. */
+  readonly inTransaction?: "at once" | "after commit";
+  /** Throws if the caller may not send this. It runs before `run`, and before the commit that `run` waits for. */
+  check?(args: Words, caller: Principal, bucket: string): void;
+  run(args: Words, client: Client, server: Server, hold: Hold): Reply | Replies | Promise<Reply | Replies>;
+}
+
+interface InertCommand {
+  readonly arity: number;
+  run(args: Words, wallMs: number): Reply;
+}
+
+/** The commands that need no connection, so that a script can call them at any node. */
+export const INERT_COMMANDS: ReadonlyMap<string, InertCommand> = new Map(
+  Object.entries({
+    ping: { arity: -1, run: (args) => (args.length > 1 ? wrongArity("ping") : (args[0] ?? { status: "PONG" })) },
+    echo: { arity: 2, run: ([text = ""]) => text },
+    time: { arity: 1, run: (_, wallMs) => timeOf(wallMs) },
+  } satisfies Record<string, InertCommand>),
+);
+
+function inert(name: string): ConnectionCommand {
+  const { arity, run } = INERT_COMMANDS.get(name) as InertCommand;
+  return { arity, inTransaction: "at once", run: (args, _, server) => run(args, server.wallMs()) };
 }
 
 const scopeOf = (client: Client): Scope => ({ context: client.newContext(), bucket: client.bucket });
@@ -41,14 +65,10 @@ export const CONNECTION_COMMANDS: ReadonlyMap<string, ConnectionCommand> = new M
       run: (args, client) => (args.length > 2 ? syntaxError() : client.login(args.at(-1) ?? "").then(() => OK)),
     },
     hello: { arity: -1, isLogin: true, run: hello },
-    ping: {
-      arity: -1,
-      isInert: true,
-      run: (args) => (args.length > 1 ? wrongArity("ping") : (args[0] ?? { status: "PONG" })),
-    },
-    echo: { arity: 2, isInert: true, run: ([text = ""]) => text },
-    time: { arity: 1, isInert: true, run: (_, __, server) => timeOf(server.wallMs()) },
-    info: { arity: -1, isInert: true, run: (_, __, { version }) => infoOf(version) },
+    ping: inert("ping"),
+    echo: inert("echo"),
+    time: inert("time"),
+    info: { arity: -1, inTransaction: "at once", run: (_, __, { version }) => infoOf(version) },
     select: { arity: 2, isUnmetered: true, run: select },
     client: { arity: -2, run: aboutClient },
     scan: { arity: -2, run: (args, client, { keyspace }) => keyspace.scan(scopeOf(client), args) },

@@ -11,19 +11,17 @@ import {
 } from "../../db/api.ts";
 import { fail } from "./arguments.ts";
 import type { Step } from "./key-commands/step.ts";
-import { KEY_COMMANDS } from "./key-commands/table.ts";
+import { KEY_COMMANDS, stepOf } from "./key-commands/table.ts";
 import type { Call, ShardCalls } from "./plans.ts";
 import { errorReply } from "./refusals.ts";
 import { isError, REPLY_BYTES_MAX, type Reply, sizeOf } from "./replies.ts";
+
+export { runCommands } from "./programs/runner.ts";
 
 // Runs calls at a replica of their shard. An error of one call is that call's reply, as in Redis.
 
 /** Once the replies to reads have this size, the other reads are left to another request. */
 const READ_BYTES = 2 ** 20;
-
-function stepOf({ name, args }: Call): Step {
-  return (KEY_COMMANDS.get(name) ?? fail(`the node that has this key doesn't know ${name}`)).parse(args, name);
-}
 
 /** Replies at least to the first call. Rejects if this replica can't serve the calls, so that another holder is tried. */
 export async function runReads(local: LocalShard, context: Context, { bucket, calls }: ShardCalls): Promise<Reply[]> {

@@ -1,6 +1,7 @@
 import { arityProblem, fail, nameOf, wrongArity } from "./arguments.ts";
 import type { Words } from "./command-reader.ts";
 import { KEY_COMMANDS } from "./key-commands/table.ts";
+import { PROGRAM_COMMANDS } from "./programs/table.ts";
 import { isError, OK, type Reply } from "./replies.ts";
 
 // Splits a command into calls on one key each, because its keys may be in different shards. For example, MGET is several GETs.
@@ -33,6 +34,27 @@ export interface Plan {
   readonly showsValue?: boolean;
   /** Makes the command's reply from those of its calls. */
   join(replies: readonly Reply[]): Reply;
+}
+
+/** A command that runs as a program, or as a part of one. The holder parses its words again. */
+export interface ProgramPlan {
+  readonly words: Words;
+  /** The keys that it declares. */
+  readonly keys: readonly string[];
+  readonly isWrite: boolean;
+}
+
+/** The commands that run at one shard as one program. */
+export interface ProgramRequest extends Pick<ShardCalls, "bucket" | "needsMajority"> {
+  readonly keys: readonly string[];
+  readonly commands: readonly Words[];
+}
+
+/** The result of one command of a program. */
+export interface Outcome {
+  readonly reply: Reply;
+  /** Commands that it has called, and that the connection's node runs after the commit (`ConnectionCommand`). */
+  readonly deferred: readonly Words[];
 }
 
 interface Splitting {
@@ -85,6 +107,16 @@ export function planOf(name: string, words: Words): Plan | null {
   const calls: Call[] = [];
   for (let at = 1; at < words.length; at += width) calls.push(callOf(splitting.each, words, at, at + width));
   return { calls, isWrite, isAtomic: name === "mset" && calls.length > 1, join: splitting.join };
+}
+
+/** Null if the command is no program. Throws ReplyError. */
+export function programPlanOf(name: string, words: Words): ProgramPlan | null {
+  const command = PROGRAM_COMMANDS.get(name);
+  if (!command) return null;
+  checkArity(name, words, command.arity);
+  const keys = command.keysIn(words.slice(1));
+  if (keys.length > KEYS_MAX) fail(`a command has at most ${KEYS_MAX} keys`);
+  return { words, keys: keys.map((key) => nameOf(key, "a key")), isWrite: command.isWrite };
 }
 
 export function checkArity(name: string, { length }: Words, arity: number): void {

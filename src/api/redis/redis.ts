@@ -1,10 +1,14 @@
 import type { Closer } from "../../storage/close-all.ts";
 import type { GatewayParts } from "../gateway/gateway.ts";
-import { loadCommands, READS, WRITES } from "./shard-ops.ts";
+import { loadCommands, PROGRAM, READS, WRITES } from "./shard-ops.ts";
 
 // The Redis protocol, for sessions, caches and counters. A command takes this path:
 //
 //   connection.ts → command-reader.ts → session.ts → plans.ts (one call for each key) → routing.ts → holder.ts → key-commands/
+//
+// A command whose writes depend on other keys, and a transaction (transaction.ts) that has one, run as a program:
+//
+//   session.ts → routing.ts → programs/runner.ts → programs/table.ts or key-commands/
 //
 // layout.ts says how Redis' values are stored as records.
 
@@ -21,6 +25,7 @@ export async function loadListener(): Promise<NonNullable<typeof listener>> {
 export function serveRedis(parts: GatewayParts): (closers: Closer[]) => Promise<void> {
   parts.db.router.serve(READS);
   parts.db.router.serve(WRITES);
+  parts.db.router.serve(PROGRAM);
   return async (closers) => {
     const bind = parts.config.settings["redis.bind"];
     if (bind) closers.push(await (await loadListener()).listen(parts, bind));

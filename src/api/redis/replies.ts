@@ -92,3 +92,12 @@ export function sizeOf(reply: Reply): number {
   if ("error" in reply) return sizeOf(reply.error);
   return itemsOf(reply).reduce((sum: number, item) => sum + sizeOf(item), ITEM_BYTES);
 }
+
+/** The response to a command that has a reply for each of its arguments, such as SUBSCRIBE. */
+export class Replies {
+  readonly all: readonly Reply[];
+
+  constructor(all: readonly Reply[]) {
+    this.all = all;
+  }
+}

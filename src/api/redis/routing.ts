@@ -1,10 +1,10 @@
 import { requireFeature } from "../../core/kernel/features.ts";
 import { type Context, LEVEL_MS, mustBeTogether, problemOf, type Router } from "../../db/api.ts";
 import { sleep } from "../../runtime/async/sleep.ts";
-import type { Call, ShardCalls } from "./plans.ts";
+import type { Call, Outcome, ProgramRequest, ShardCalls } from "./plans.ts";
 import { errorReply } from "./refusals.ts";
 import type { Reply } from "./replies.ts";
-import { READS, WRITES } from "./shard-ops.ts";
+import { PROGRAM, READS, WRITES } from "./shard-ops.ts";
 
 // Sends calls to the shards of their keys, and puts the replies back in order.
 
@@ -27,6 +27,19 @@ export function route(router: Router, context: Context, request: Calls): Promise
       return part.calls.map(() => reply);
     }),
   );
+}
+
+/** Rejects if nothing was written, or if that is unknown. */
+export function routeProgram(router: Router, context: Context, request: ProgramRequest): Promise<Outcome[]> {
+  const { everywhere } = router;
+  const keys = request.keys.map((key) => ({ bucket: request.bucket, key }));
+  return retrying(router, () => {
+    const shard = router.shardOf(keys[0] ?? { bucket: request.bucket, key: "" });
+    mustBeTogether(everywhere, "the keys of a transaction, a script or a RENAME", keys);
+    if (shard.number !== everywhere.shard.number)
+      requireFeature(everywhere.plane.state, "redisPrograms", "scripts, WATCH and RENAME in a home");
+    return router.one(shard, PROGRAM, context, request);
+  });
 }
 
 function perShard(router: Router, request: Calls, send: (part: Calls) => Promise<Reply[]>): Promise<Reply[]> {
@@ -59,7 +72,7 @@ function sendToOneShard(router: Router, context: Context, request: Calls): Promi
   return router.one(shard, isWrite ? WRITES : READS, context, request);
 }
 
-async function retrying(router: Router, attempt: () => Promise<Reply[]>): Promise<Reply[]> {
+async function retrying<T>(router: Router, attempt: () => Promise<T>): Promise<T> {
   for (let waitedMs = 0; ; waitedMs += RETRY_MS) {
     try {
       return await attempt();

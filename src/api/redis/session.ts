@@ -3,11 +3,12 @@ import type { GatewayParts } from "../gateway/gateway.ts";
 import { arityProblem, fail, keywordOf } from "./arguments.ts";
 import type { Client } from "./client.ts";
 import { sizeOfWords, type Words } from "./command-reader.ts";
-import { CONNECTION_COMMANDS, type Server } from "./connection-commands.ts";
-import { type Call, checkArity, type Plan, planOf } from "./plans.ts";
+import { CONNECTION_COMMANDS, type ConnectionCommand, type Server } from "./connection-commands.ts";
+import { type Call, checkArity, type Outcome, type Plan, type ProgramPlan, planOf, programPlanOf } from "./plans.ts";
 import { errorReply, statusOf, unsupported } from "./refusals.ts";
-import { type Hold, isError, OK, type Reply, ReplyError, sizeOf } from "./replies.ts";
-import { route } from "./routing.ts";
+import { type Hold, isError, OK, Replies, type Reply, ReplyError, sizeOf } from "./replies.ts";
+import { route, routeProgram } from "./routing.ts";
+import { type Executor, type Queued, Transaction, tooManyKeys } from "./transaction.ts";
 
 // Runs one client's commands in their order. Consecutive writes of a pipeline share one commit, and consecutive reads run together.
 
@@ -15,9 +16,6 @@ import { route } from "./routing.ts";
 const READS_AT_ONCE = 16;
 /** Commands stop joining a batch at this size. */
 const BATCH_BYTES = 2 ** 20;
-/** The most arguments of a transaction's writes, without their keys: 65,536 fields with their values, or twice as many members. Each
- *  becomes several objects, which all live until the commit. */
-const WRITTEN_ARGS_MAX = 2 ** 17;
 
 /** The commands that the session runs itself, besides QUIT. */
 export const SESSION_COMMANDS: readonly string[] = ["multi", "exec", "discard", "reset"];
@@ -35,14 +33,8 @@ export interface Output {
   isDropped(): boolean;
 }
 
-/** The commands between MULTI and EXEC. */
-interface Transaction {
-  readonly plans: Plan[];
-  calls: number;
-  writtenArgs: number;
-  bytes: number;
-  hasFailed: boolean;
-}
+/** Undefined if the connection has ended. */
+type Response = Reply | Replies | undefined;
 
 export class Session {
   readonly #parts: SessionParts;
@@ -69,26 +61,33 @@ export class Session {
   /** Takes the next command. If it returns a promise, the caller must wait for it. The command may run only at the next `flush`. */
   take(words: Words): Promise<void> | null {
     const name = keywordOf(words[0] ?? "");
-    let plan: Plan | null = null;
+    let plan: Plan | ProgramPlan | null = null;
     try {
-      plan = planOf(name, words);
+      plan = planOf(name, words) ?? programPlanOf(name, words);
       if (plan) this.#client.admit(words, plan);
     } catch (error) {
       return this.#afterBatch(() => Promise.reject(error), plan?.isWrite);
     }
     if (!plan) {
-      const run = (): Promise<Reply | undefined> =>
+      const run = (): Promise<Response> =>
         this.#runWithoutKeys(name, words).catch((error: unknown) => {
           this.#leaveOldState(name, words);
           throw error;
         });
       return this.#afterBatch(run, /^(?:exec|flushdb)$/.test(name));
     }
+    if ("keys" in plan) return this.#takeProgram(words, plan);
     const admitted = plan;
-    if (this.#transaction) return this.#afterBatch(async () => this.#queue(admitted, words));
+    if (this.#transaction) return this.#afterBatch(async () => this.#queue({ kind: "calls", words, plan: admitted }));
     if (this.#batch.length > 0 && !this.#fitsBatch(plan)) return this.flush().then(() => this.#add(admitted, words));
     this.#add(plan, words);
     return null;
+  }
+
+  #takeProgram(words: Words, plan: ProgramPlan): Promise<void> {
+    if (this.#transaction) return this.#afterBatch(async () => this.#queue({ kind: "program", words, plan }));
+    const { runProgram, finish } = this.#executor;
+    return this.#afterBatch(async () => finish((await runProgram([plan]))[0] as Outcome), plan.isWrite);
   }
 
   #add(plan: Plan, words: Words): void {
@@ -160,7 +159,7 @@ export class Session {
   }
 
   /** Runs something by itself, and sends its reply or its error. */
-  async #afterBatch(run: () => Promise<Reply | undefined>, isWrite = false): Promise<void> {
+  async #afterBatch(run: () => Promise<Response>, isWrite = false): Promise<void> {
     await this.flush();
     if (this.#output.isDropped()) return;
     const startedMs = this.#parts.env.clock.monotonicMs();
@@ -168,11 +167,11 @@ export class Session {
       if (this.#transaction) this.#transaction.hasFailed = true;
       return errorReply(error, this.#parts.env);
     });
-    if (reply !== undefined) this.#send(reply, isWrite, startedMs);
+    if (reply instanceof Replies) for (const each of reply.all) this.#send(each, isWrite, startedMs);
+    else if (reply !== undefined) this.#send(reply, isWrite, startedMs);
   }
 
-  /** Undefined if the connection has ended. */
-  async #runWithoutKeys(name: string, words: Words): Promise<Reply | undefined> {
+  async #runWithoutKeys(name: string, words: Words): Promise<Response> {
     const client = this.#client;
     // A web page can make a browser send a request to this port, with commands in its body.
     if (name === "quit" || name === "post" || name === "host:") {
@@ -193,12 +192,23 @@ export class Session {
     const isMetered = command !== undefined && !command.isUnmetered;
     if (!command?.isLogin && (isMetered || client.needsLogin)) client.admit(words, null);
     if (!command) return this.#controlTransaction(name);
-    if (this.#transaction && !command.isInert) fail(`${name.toUpperCase()} can't be in a transaction`);
-    const running = (async (): Promise<Reply> =>
-      command.run(words.slice(1), client, this.#parts.server, this.#output.hold))();
-    if (!this.#transaction) return running;
-    const reply = await running.catch((error: unknown) => errorReply(error, this.#parts.env));
-    return this.#queue({ calls: [], isWrite: false, isAtomic: false, join: () => reply }, words);
+    if (this.#transaction && !command.inTransaction) fail(`${name.toUpperCase()} can't be in a transaction`);
+    command.check?.(words.slice(1), client.caller, client.bucket);
+    if (!this.#transaction) return command.run(words.slice(1), client, this.#parts.server, this.#output.hold);
+    if (command.inTransaction === "after commit")
+      return this.#queue({ kind: "local", words, run: () => this.#replyOf(command, words) });
+    const reply = await this.#replyOf(command, words);
+    return this.#queue({ kind: "local", words, run: async () => reply });
+  }
+
+  /** Runs a command of a transaction or a script. Never rejects. */
+  async #replyOf(command: ConnectionCommand, words: Words): Promise<Reply> {
+    try {
+      const reply = await command.run(words.slice(1), this.#client, this.#parts.server, this.#output.hold);
+      return reply instanceof Replies ? reply.all : reply;
+    } catch (error) {
+      return errorReply(error, this.#parts.env);
+    }
   }
 
   /** Follows each refusal of a command without keys. If the command was to change the connection, the client may have
@@ -211,13 +221,13 @@ export class Session {
     if (isLogin || name === "reset") client.isLoginRefused = true;
     if (name === "watch" || name === "unwatch") this.#isWatchRefused = name === "watch";
     // Before a login, all commands fail anyway, and AUTH must not find itself in a transaction.
-    if (name === "multi" && !client.needsLogin) this.#transaction ??= { ...newTransaction(), hasFailed: true };
+    if (name === "multi" && !client.needsLogin) this.#transaction ??= new Transaction();
   }
 
   #controlTransaction(name: string): Reply {
     if (name === "multi" && this.#transaction) fail("Command 'multi' not allowed inside a transaction");
     if (name === "discard" && !this.#transaction) fail("DISCARD without MULTI");
-    if (name === "multi") this.#transaction = newTransaction();
+    if (name === "multi") this.#transaction = new Transaction();
     else this.#endTransaction();
     return OK;
   }
@@ -234,33 +244,39 @@ export class Session {
     if (words.length > 1) throw new ReplyError(`EXECABORT Transaction discarded because of: ${arityProblem("exec")}`);
     this.#client.admit(words, null);
     if (!transaction) fail("EXEC without MULTI");
-    if (transaction.hasFailed) throw new ReplyError("EXECABORT Transaction discarded because of previous errors.");
-    if (isWatchRefused) throw new ReplyError("EXECABORT Transaction discarded because its WATCH was refused.");
-    const replies: Reply[] = [];
+    if (isWatchRefused && !transaction.hasFailed)
+      throw new ReplyError("EXECABORT Transaction discarded because its WATCH was refused.");
     this.#batchBytes = transaction.bytes;
-    // Reads go through the writer, too, so that they see the transaction's writes and no others.
-    await this.#run(transaction.plans, { isWrite: true, isAtomic: true }, (reply) => replies.push(reply)).finally(
-      () => {
-        this.#batchBytes = 0;
-      },
-    );
-    return replies;
+    return transaction.execute(this.#executor).finally(() => {
+      this.#batchBytes = 0;
+    });
   }
 
-  #queue(plan: Plan, words: Words): Reply {
-    const transaction = this.#transaction as Transaction;
-    const { bodyBytes } = this.#parts.config.limits;
-    if (transaction.calls + Math.max(1, plan.calls.length) > MAX_GROUP) throw tooManyKeys();
-    if (transaction.bytes + sizeOfWords(words) > bodyBytes)
-      fail(`a transaction has at most ${bodyBytes} bytes (limits.body_bytes)`);
-    const writtenArgs = plan.isWrite ? plan.calls.reduce((sum, { args }) => sum + args.length, 0) : 0;
-    if (transaction.writtenArgs + writtenArgs > WRITTEN_ARGS_MAX)
-      fail(`the writes of a transaction have at most ${WRITTEN_ARGS_MAX} arguments after their keys`);
-    transaction.plans.push(plan);
-    transaction.writtenArgs += writtenArgs;
-    transaction.calls += Math.max(1, plan.calls.length);
-    transaction.bytes += sizeOfWords(words);
-    return { status: "QUEUED" };
+  readonly #executor: Executor = {
+    runPlans: async (plans) => {
+      const replies: Reply[] = [];
+      // Reads go through the writer, too, so that they see the transaction's writes and no others.
+      await this.#run(plans, { isWrite: true, isAtomic: true }, (reply) => replies.push(reply));
+      return replies;
+    },
+    runProgram: (plans) =>
+      routeProgram(this.#parts.db.router, this.#client.newContext(), {
+        bucket: this.#client.bucket,
+        keys: [...new Set(plans.flatMap(({ keys }) => keys))],
+        commands: plans.map(({ words }) => words),
+        needsMajority: this.#needsMajority,
+      }),
+    finish: async ({ reply, deferred }) => {
+      for (const words of deferred) {
+        const command = CONNECTION_COMMANDS.get(keywordOf(words[0] ?? ""));
+        if (command) await this.#replyOf(command, words);
+      }
+      return reply;
+    },
+  };
+
+  #queue(command: Queued): Reply {
+    return (this.#transaction as Transaction).queue(command, this.#parts.config.limits.bodyBytes);
   }
 
   #send(reply: Reply, isWrite: boolean, startedMs: number): void {
@@ -270,12 +286,4 @@ export class Session {
     this.#output.send(reply);
     if (isError(reply) && !this.#client.staysAfter(reply.error, method)) this.#output.close();
   }
-}
-
-function newTransaction(): Transaction {
-  return { plans: [], calls: 0, writtenArgs: 0, bytes: 0, hasFailed: false };
-}
-
-function tooManyKeys(): ReplyError {
-  return new ReplyError(`ERR a transaction or an MSET has at most ${MAX_GROUP} commands or keys`);
 }

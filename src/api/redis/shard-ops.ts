@@ -1,7 +1,7 @@
 import { z } from "zod";
 import { asIs, jsonCodec, type ShardOp } from "../../db/api.ts";
 import { withoutTryAgain } from "./legacy/try-again.ts";
-import type { ShardCalls } from "./plans.ts";
+import type { Outcome, ProgramRequest, ShardCalls } from "./plans.ts";
 import type { Reply } from "./replies.ts";
 
 // The operations by which a node sends calls to a holder of their shard. Every member serves them, whether or not its own port is open.
@@ -36,6 +36,14 @@ const CODEC = jsonCodec<ShardCalls, Reply[]>(
   { ...asIs(z.array(reply).min(1)), encode: inBase64 },
 );
 
+const commands = z.array(z.array(binary).min(1));
+const program = z.object({ bucket: z.string(), keys: z.array(z.string()), commands, needsMajority: z.boolean() });
+
+const PROGRAM_CODEC = jsonCodec<ProgramRequest, Outcome[]>(
+  { ...asIs<ProgramRequest>(program), encode: (request) => ({ ...request, commands: inBase64(request.commands) }) },
+  { ...asIs<Outcome[]>(z.array(z.object({ reply, deferred: commands }))), encode: inBase64 },
+);
+
 /** A node loads the commands when it first needs them. */
 let holder: typeof import("./holder.ts") | undefined;
 
@@ -56,3 +64,9 @@ export async function loadCommands(): Promise<NonNullable<typeof holder>> {
 
 export const READS: ShardOp<ShardCalls, Reply[]> = opOf("redis-reads", "runReads");
 export const WRITES: ShardOp<ShardCalls, Reply[]> = opOf("redis-writes", "runWrites");
+export const PROGRAM: ShardOp<ProgramRequest, Outcome[]> = {
+  name: "redis-program",
+  isRead: false,
+  codec: PROGRAM_CODEC,
+  run: async (local, context, request) => (holder ?? (await loadCommands())).runCommands(local, context, request),
+};

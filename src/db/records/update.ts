@@ -111,7 +111,9 @@ export async function applyUpdates(
   const results = await writeAllWithFiles(local, context, requests, isAtomic);
   const first = present(results[0], "there are updates");
   if (isAtomic && first instanceof Error) throw first instanceof RefusedItem ? first.refusal : first;
-  const written = results.filter((result, at): result is WriteResult => !(result instanceof Error) && !!updates[at]?.ops);
+  const written = results.filter(
+    (result, at): result is WriteResult => !(result instanceof Error) && !!updates[at]?.ops,
+  );
   return { results, unmet: await awaitLevel(local, awaited, written) };
 }
 
@@ -153,7 +155,10 @@ function revisingRequestOf(local: LocalShard, context: Context, bucket: string, 
     const change = update.decide(stateOf(current, local.policies.of(bucket, update.key), current.nowMs));
     return change && writeOf(local, current.row, change);
   };
-  return Object.assign(requestOf(local, context, bucket, update), { life: update.setsTtl ? ANY_TTL : undefined, revise });
+  return Object.assign(requestOf(local, context, bucket, update), {
+    life: update.setsTtl ? ANY_TTL : undefined,
+    revise,
+  });
 }
 
 /** Stands for the TTL until the update has decided on it. */

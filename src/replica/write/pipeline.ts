@@ -172,9 +172,11 @@ export class Pipeline {
       this.#enqueue(1);
       const done = (result: ProgramWrite[] | Error): void => {
         this.#queuedWrites -= 1;
-        if (result instanceof Error) return reject(result);
-        this.writes += result.length;
-        resolve(result);
+        if (result instanceof Error) reject(result);
+        else {
+          this.writes += result.length;
+          resolve(result);
+        }
       };
       this.#loop.push({ kind: "program", program, done });
     });

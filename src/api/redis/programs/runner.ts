@@ -1,0 +1,146 @@
+import { InputError } from "../../../core/kernel/assert.ts";
+import {
+  type Context,
+  type LocalShard,
+  type ProgramRecords,
+  type RecordChange,
+  type RecordState,
+  runProgram,
+} from "../../../db/api.ts";
+import { fail, keywordOf } from "../arguments.ts";
+import type { Words } from "../command-reader.ts";
+import { CONNECTION_COMMANDS, INERT_COMMANDS } from "../connection-commands.ts";
+import { stepOf } from "../key-commands/table.ts";
+import { type Call, checkArity, type Outcome, type ProgramRequest, planOf } from "../plans.ts";
+import { errorReply, unsupported } from "../refusals.ts";
+import { REPLY_BYTES_MAX, type Reply, ReplyError, sizeOf } from "../replies.ts";
+import type { Program } from "./command.ts";
+import { PROGRAM_COMMANDS } from "./table.ts";
+
+// Runs commands as one program at a replica of their shard. Their writes are one atomic batch.
+
+/** Rejects if nothing was written because this replica is unavailable, or because a command was refused. */
+export async function runCommands(local: LocalShard, context: Context, request: ProgramRequest): Promise<Outcome[]> {
+  const { bucket, keys, commands } = request;
+  for (const [name = ""] of commands) {
+    const preparing = PROGRAM_COMMANDS.get(keywordOf(name))?.prepare?.(local);
+    if (preparing) await preparing;
+  }
+  const run = (records: ProgramRecords): (Outcome & { readonly hasWritten: boolean })[] => {
+    const runner = new Runner(local, context, request, records);
+    return commands.map((words) => {
+      const writes = records.countWrites();
+      return { ...runner.runCommand(words), hasWritten: records.countWrites() > writes };
+    });
+  };
+  const { value, unmet } = await runProgram(local, context, { bucket, keys, run });
+  return value.map(({ reply, deferred, hasWritten }) => ({
+    reply: unmet && hasWritten ? errorReply(unmet, local.env) : reply,
+    deferred,
+  }));
+}
+
+/** One run of a program. */
+class Runner implements Program {
+  readonly local: LocalShard;
+  readonly context: Context;
+  readonly bucket: string;
+  readonly records: ProgramRecords;
+  readonly #needsMajority: boolean;
+  #deferred: Words[] = [];
+  /** The size of the replies and the deferred commands so far. */
+  #bytes = 0;
+
+  constructor(local: LocalShard, context: Context, request: ProgramRequest, records: ProgramRecords) {
+    this.local = local;
+    this.context = context;
+    this.bucket = request.bucket;
+    this.records = records;
+    this.#needsMajority = request.needsMajority;
+  }
+
+  /** Runs a command of the client. As in any transaction, a refusal by the database fails all commands. */
+  runCommand(words: Words): Outcome {
+    this.#deferred = [];
+    try {
+      const reply = this.records.atomically(() => this.#run(words, false));
+      this.#bytes += sizeOf(reply);
+      return { reply, deferred: this.#deferred };
+    } catch (error) {
+      if (!(error instanceof ReplyError)) throw error;
+      return { reply: errorReply(error, this.local.env), deferred: [] };
+    }
+  }
+
+  readonly call = (words: Words): Reply => {
+    try {
+      return this.records.atomically(() => this.#run(words, true));
+    } catch (error) {
+      return errorReply(error, this.local.env);
+    }
+  };
+
+  #run(words: Words, isNested: boolean): Reply {
+    const name = keywordOf(words[0] ?? "");
+    const plan = planOf(name, words);
+    if (!plan) return this.#runWithoutKeys(name, words, isNested);
+    let bytes = this.#bytes;
+    const replies = plan.calls.map((call) => {
+      const reply = this.#runCall(call, bytes, isNested);
+      bytes += sizeOf(reply);
+      return reply;
+    });
+    return plan.join(replies);
+  }
+
+  /** @param bytes the size of the replies that are already kept */
+  #runCall(call: Call, bytes: number, isNested: boolean): Reply {
+    let reply: Reply = null;
+    try {
+      const step = stepOf(call);
+      if (step.showsValue) this.context.caller.mustRecord("read", this.bucket, call.key);
+      if (step.showsValue || !step.ops) mustHaveRoom(bytes);
+      if (step.creates && this.#needsMajority && !isNested)
+        throw new InputError(
+          "bad-ops",
+          "with redis.set_nx = majority, SET NX can't be in a transaction with other commands",
+        );
+      const decide = (record: RecordState): RecordChange | null => {
+        const decision = step.decide(record);
+        reply = decision.reply;
+        return decision.change ?? null;
+      };
+      this.records.update({ key: call.key, ops: step.ops, decide });
+      return reply;
+    } catch (error) {
+      // MGET, for example, reads a key of another type as null.
+      if (error instanceof ReplyError) return errorReply(error, this.local.env);
+      throw error;
+    }
+  }
+
+  #runWithoutKeys(name: string, words: Words, isNested: boolean): Reply {
+    const args = words.slice(1);
+    const [program, inert, own] = [PROGRAM_COMMANDS.get(name), INERT_COMMANDS.get(name), CONNECTION_COMMANDS.get(name)];
+    const command = program ?? own;
+    if (!command) throw unsupported(name, words);
+    checkArity(name, words, command.arity);
+    if (program && (program.isCallable || !isNested)) {
+      mustHaveRoom(this.#bytes);
+      return program.run(args, this);
+    }
+    if (inert) return inert.run(args, this.records.nowMs);
+    if (own?.inTransaction !== "after commit") fail("This Redis command is not allowed from script");
+    own.check?.(args, this.context.caller, this.bucket);
+    mustHaveRoom(this.#bytes + sizeOf(words));
+    this.#bytes += sizeOf(words);
+    this.#deferred.push(words);
+    // The real reply is known only after the commit.
+    return 0;
+  }
+}
+
+function mustHaveRoom(bytes: number): void {
+  if (bytes > REPLY_BYTES_MAX)
+    fail(`the replies of this transaction already have ${REPLY_BYTES_MAX} bytes: send this command by itself`);
+}
