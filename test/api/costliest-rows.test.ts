@@ -2,6 +2,7 @@ import { expect, it } from "vitest";
 import { CONNECTION_COMMANDS } from "../../src/api/redis/connection-commands.ts";
 import { KEY_COMMANDS } from "../../src/api/redis/key-commands/table.ts";
 import { OF_MANY_KEYS } from "../../src/api/redis/plans.ts";
+import { PUBSUB_COMMANDS } from "../../src/api/redis/pubsub/commands.ts";
 import { SESSION_COMMANDS } from "../../src/api/redis/session.ts";
 import { BUCKET_HANDLERS, OBJECT_HANDLERS } from "../../src/api/s3/operations/dispatch.ts";
 import { COMMANDS } from "../e2e/costliest-input/redis.ts";
@@ -15,7 +16,7 @@ const withBody = (handlers: object): string[] => Object.keys(handlers).filter((n
 
 it("each Redis command has a costliest input", () => {
   const names = [...KEY_COMMANDS.keys(), ...OF_MANY_KEYS.keys(), ...CONNECTION_COMMANDS.keys(), ...SESSION_COMMANDS];
-  expect(new Set(withRows(COMMANDS))).toEqual(new Set(names));
+  expect(new Set(withRows(COMMANDS))).toEqual(new Set([...names, ...PUBSUB_COMMANDS]));
 });
 
 it("each S3 operation that can have a body has a costliest input", () => {

@@ -6,6 +6,7 @@ import type { Value } from "../api/redis/resp.ts";
 import { starlingWith } from "./command.ts";
 import { missing } from "./faults.ts";
 import { Comparison } from "./redis-parity/comparison.ts";
+import { pubSubTranscript } from "./redis-parity/pubsub.ts";
 import { type Command, RandomCommands } from "./redis-parity/random-commands.ts";
 import { type Client, connectTo, startNode, startValkey } from "./redis-parity/servers.ts";
 
@@ -114,6 +115,10 @@ describe.skipIf(lacking !== "")("a node and Valkey", () => {
   afterAll(async () => {
     valkey?.process.kill("SIGKILL");
     await node?.cluster.stopAll();
+  });
+
+  it.each([2, 3] as const)("send the same bytes for pub/sub in RESP %i", async (version) => {
+    expect(await pubSubTranscript(node.port, version)).toEqual(await pubSubTranscript(valkey.port, version));
   });
 
   it("serve an imported dump alike", async () => {

@@ -1,5 +1,6 @@
 import { type Database, type DatabaseDeps, isTransient } from "../../db/api.ts";
 import type { Env } from "../../runtime/env/env.ts";
+import type { ChannelLinks } from "../../runtime/transport/rpc.ts";
 import type { Access } from "../../security/auth/access.ts";
 import type { Closer } from "../../storage/close-all.ts";
 import type { Credentials } from "../listener/credentials.ts";
@@ -26,6 +27,8 @@ export interface GatewayParts extends PortParts {
   /** Who this node is, and what it knows of the other owners. */
   readonly replica: Pick<DatabaseDeps["replica"], "node" | "region" | "owners" | "heard" | "readiness">;
   readonly others: Peers;
+  /** Channels to other members: directly, or through a third member. A follower has none. */
+  readonly placement?: { readonly links: ChannelLinks; readonly detours: Pick<ChannelLinks, "open"> };
   readonly version: string;
   members(): readonly Member[];
   /** The round trip between two members, estimated from their network coordinates. */

@@ -61,6 +61,18 @@ export const NODE_METRICS: Metrics = {
     "Requests that too few other nodes confirmed in time for the requested level.",
     ({ requests }) => requests.notMet(),
   ),
+  starling_pubsub_published_total: counter(
+    "Messages that Redis clients have published at this node.",
+    ({ requests }) => requests.messages.published,
+  ),
+  starling_pubsub_delivered_total: counter(
+    "Messages sent to this node's subscribers, once for each subscription.",
+    ({ requests }) => requests.messages.delivered,
+  ),
+  starling_pubsub_dropped_total: counter(
+    "Messages that this node gave up sending, once for each node that did not confirm them.",
+    ({ requests }) => requests.messages.dropped,
+  ),
   starling_open_connections: gauge("Connections that others have open to each port of this node.", ({ connections }) =>
     samples("port", connections),
   ),

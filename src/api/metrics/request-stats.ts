@@ -21,6 +21,8 @@ export class RequestStats {
   >();
   /** Requests served on all ports. */
   answered = 0;
+  /** The messages of pub/sub. */
+  readonly messages = { published: 0, delivered: 0, dropped: 0 };
 
   /** @param route one of our patterns, never a path, so that there are few series */
   note(route: string, method: string, status: number, seconds: number): void {

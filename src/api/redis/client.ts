@@ -51,6 +51,22 @@ export class Client {
     return this.#token === null && this.#parts.access.requiresToken;
   }
 
+  /** The rights with which the last command was admitted. */
+  get caller(): Principal {
+    return this.#caller;
+  }
+
+  /** Updates the rights without a command, for a subscriber. Throws ReplyError if the token is no longer valid. */
+  renew(): Principal {
+    const { access } = this.#parts;
+    if (this.#token === null || !(access.requiresToken || this.#caller.isPerson)) return this.#caller;
+    const caller = access.holderOf(this.#token, this.#caller);
+    if (!caller)
+      throw new ReplyError("NOAUTH the token has expired or was revoked, or its rights must be loaded again");
+    this.#caller = caller;
+    return caller;
+  }
+
   /** For commands that were just admitted. */
   newContext(): Context {
     return {
@@ -79,7 +95,7 @@ export class Client {
 
   /** Checks the token, the rate limits, and each key with the right to it. The token is checked for each command, because it may have
    *  expired or been revoked. */
-  admit(words: Words, plan: Plan | null): void {
+  admit(words: Words, plan: Pick<Plan, "calls" | "isWrite"> | null): void {
     const { access, config, env } = this.#parts;
     const request = this.#requestOf(words, plan);
     if (this.needsLogin) {
@@ -99,6 +115,17 @@ export class Client {
     if (plan && plan.calls.length > 1) caller.meter?.countMore(request, plan.calls.length - 1, env.clock.monotonicMs());
   }
 
+  /** Admits a command of pub/sub. Each channel counts as a key. The caller checks the rights. */
+  admitChannels(words: Words, keys: readonly string[], isWrite: boolean): Principal {
+    const { config, env } = this.#parts;
+    const plan = { calls: [], isWrite };
+    this.admit(words, plan);
+    for (const key of keys) checkKey(key, config.limits.keyBytes);
+    if (keys.length > 1)
+      this.#caller.meter?.countMore(this.#requestOf(words, plan), keys.length - 1, env.clock.monotonicMs());
+    return this.#caller;
+  }
+
   /** Writes a refusal to the audit log, whichever node has made it. Returns false if the connection must be closed: it is over its caller's
    *  limit, or its token is no longer valid. Libraries log in again only on a new connection. */
   staysAfter(error: string, method: string): boolean {
@@ -109,7 +136,7 @@ export class Client {
     return !this.#mustClose;
   }
 
-  #requestOf(words: Words, plan: Plan | null): Request {
+  #requestOf(words: Words, plan: Pick<Plan, "isWrite"> | null): Request {
     const connection = this.#connection;
     const body = { length: words.reduce((sum, { length }) => sum + length, 0) };
     const method = plan?.isWrite ? "POST" : "GET";

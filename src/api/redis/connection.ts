@@ -2,6 +2,9 @@ import { Signal } from "../../runtime/async/signal.ts";
 import type { Connection, Stream, Timer } from "../../runtime/env/env.ts";
 import { Client, type ClientParts } from "./client.ts";
 import { CommandReader, sizeOfWords, type Words } from "./command-reader.ts";
+import type { Broker } from "./pubsub/broker.ts";
+import { PubSubCommands } from "./pubsub/commands.ts";
+import { Subscriber } from "./pubsub/subscriber.ts";
 import { errorReply } from "./refusals.ts";
 import { encodeReply, type Reply, sizeOf } from "./replies.ts";
 import { Session, type SessionParts } from "./session.ts";
@@ -23,6 +26,7 @@ export const CONNECTION_BYTES_MAX: number = 64 * 2 ** 20;
 const TURN_MS = 10;
 
 export interface ConnectionParts extends SessionParts, ClientParts {
+  readonly broker: Broker;
   /** Called when the memory of a connection has changed by this much. */
   onGrowth(bytes: number): void;
   /** Called when a connection is closed, and none of its commands runs any more. */
@@ -36,6 +40,7 @@ export class RedisConnection implements Connection {
   readonly #stream: Stream;
   readonly #client: Client;
   readonly #session: Session;
+  readonly #subscriber: Subscriber;
   readonly #loginTimer: Timer | null;
   readonly #closeListeners: (() => void)[] = [];
   /** Fires when a wait for the client may be over. */
@@ -43,6 +48,9 @@ export class RedisConnection implements Connection {
   #reader = new CommandReader();
   /** Replies that are encoded and not yet written to the stream. */
   #unsent = "";
+  /** Messages that the running command has published to its own connection. They follow its reply. */
+  #ownMessages = "";
+  #isWriteDue = false;
   /** The memory of the command that the session is taking, and of a reply that is not complete yet. */
   #takenBytes = 0;
   #heldBytes = 0;
@@ -62,7 +70,13 @@ export class RedisConnection implements Connection {
     this.#parts = parts;
     this.#stream = stream;
     this.#client = new Client(parts, this, number, idPrefix);
-    this.#session = new Session(parts, this.#client, {
+    this.#subscriber = new Subscriber(parts.broker, parts.access, this.#client, {
+      send: (reply) => this.#send(reply),
+      push: (reply, isOwn) => this.#push(reply, isOwn),
+      refuse: (error) => this.#refuse(error),
+    });
+    const pubSub = new PubSubCommands(parts.broker, this.#client, this.#subscriber);
+    this.#session = new Session(parts, this.#client, pubSub, {
       send: (reply) => this.#send(reply),
       hold: (bytes) => this.#hold(bytes),
       close: () => this.#stop(),
@@ -106,7 +120,8 @@ export class RedisConnection implements Connection {
 
   /** Reports and returns the memory that this connection takes. */
   measure(): number {
-    const input = this.#isDropped ? 0 : this.#reader.bytes + this.#takenBytes + this.#session.bytes + this.#heldBytes;
+    const held = this.#session.bytes + this.#heldBytes + this.#subscriber.bytes + this.#ownMessages.length;
+    const input = this.#isDropped ? 0 : this.#reader.bytes + this.#takenBytes + held;
     const bytes = input + (this.#isClosed ? 0 : this.#unsent.length + this.#stream.queuedBytes);
     const growth = bytes - this.#reportedBytes;
     if (bytes > CONNECTION_BYTES_MAX) {
@@ -190,7 +205,32 @@ export class RedisConnection implements Connection {
     this.#heldBytes = Array.isArray(reply) ? sizeOf(reply) : 0;
     if (this.#heldBytes > 0) this.measure();
     this.#heldBytes = 0;
-    if (!this.#isDropped && !this.#isClosed) this.#unsent += encodeReply(reply, this.#client.version);
+    if (!this.#isDropped && !this.#isClosed)
+      this.#unsent += encodeReply(reply, this.#client.version) + this.#ownMessages;
+    this.#ownMessages = "";
+  }
+
+  /** Never waits for the client: one that reads too slowly reaches its limit on memory. */
+  #push(reply: Reply, isOwn: boolean): void {
+    if (this.#isDropped || this.#isClosed) return;
+    if (isOwn) this.#ownMessages += encodeReply(reply, this.#client.version);
+    else this.#unsent += encodeReply(reply, this.#client.version);
+    this.measure();
+    if (this.#isWriteDue) return;
+    this.#isWriteDue = true;
+    this.#parts.env.timers.soon(() => {
+      this.#isWriteDue = false;
+      if (!this.#isClosed) this.#write();
+      this.measure();
+    });
+  }
+
+  /** Closes the connection of a subscriber that has lost its rights. */
+  #refuse(error: unknown): void {
+    const reply = errorReply(error, this.#parts.env);
+    this.#client.staysAfter(reply.error, "GET");
+    this.#send(reply);
+    this.drop();
   }
 
   #write(): void {
@@ -202,6 +242,7 @@ export class RedisConnection implements Connection {
   #stop(): void {
     this.#isDropped = true;
     this.#reader = new CommandReader();
+    this.#subscriber.clear();
   }
 
   /** Follows each change of the stream, and the end of the work. */

@@ -10,6 +10,8 @@ const WILD_BYTES_MAX = 256;
 export interface Glob {
   /** The bytes with which each match begins. */
   readonly prefix: string;
+  /** The number of bytes after the prefix. */
+  readonly wildBytes: number;
   matches(binary: string): boolean;
 }
 
@@ -27,7 +29,7 @@ export function globOf(pattern: string): Glob {
   // In Redis, the empty string matches `*` but not `**`.
   const matches = (binary: string): boolean =>
     binary === "" ? /^\*?$/.test(pattern) : binary.startsWith(prefix) && rest.test(binary.slice(prefix.length));
-  return { prefix, matches };
+  return { prefix, wildBytes: wild.length, matches };
 }
 
 /** The regular expression for one byte. A star stays as it is. */

@@ -5,11 +5,14 @@ import type { Closer } from "../../storage/close-all.ts";
 import type { GatewayParts } from "../gateway/gateway.ts";
 import { type ConnectionParts, RedisConnection } from "./connection.ts";
 import { Keyspace } from "./keyspace.ts";
+import type { Broker } from "./pubsub/broker.ts";
+
+export { Broker } from "./pubsub/broker.ts";
 
 // Accepts connections, and limits their number and their memory together.
 
 /** Opens the port, and returns what closes it. */
-export async function listen(parts: GatewayParts, bind: Address): Promise<Closer> {
+export async function listen(parts: GatewayParts, bind: Address, broker: Broker): Promise<Closer> {
   const { env, config, db, version } = parts;
   const connections = new Set<RedisConnection>();
   const bytesMax = sizesOf(env).redisBytes;
@@ -24,6 +27,7 @@ export async function listen(parts: GatewayParts, bind: Address): Promise<Closer
   };
   const shared: ConnectionParts = {
     ...parts,
+    broker,
     server: { keyspace: new Keyspace(db), version, wallMs: () => env.clock.wallMs() },
     onGrowth(growth) {
       bytes += growth;

@@ -1,12 +1,13 @@
 import type { Closer } from "../../storage/close-all.ts";
 import type { GatewayParts } from "../gateway/gateway.ts";
+import { type Receiver, servePubSub } from "./pubsub/calls.ts";
 import { loadCommands, READS, WRITES } from "./shard-ops.ts";
 
 // The Redis protocol, for sessions, caches and counters. A command takes this path:
 //
 //   connection.ts → command-reader.ts → session.ts → plans.ts (one call for each key) → routing.ts → holder.ts → key-commands/
 //
-// layout.ts says how Redis' values are stored as records.
+// layout.ts says how Redis' values are stored as records. pubsub/ has the channels, which store nothing.
 
 let listener: typeof import("./listener.ts") | undefined;
 
@@ -21,8 +22,14 @@ export async function loadListener(): Promise<NonNullable<typeof listener>> {
 export function serveRedis(parts: GatewayParts): (closers: Closer[]) => Promise<void> {
   parts.db.router.serve(READS);
   parts.db.router.serve(WRITES);
+  let receiver: Receiver | undefined;
+  if (parts.placement) servePubSub(parts.placement.links, () => receiver);
   return async (closers) => {
     const bind = parts.config.settings["redis.bind"];
-    if (bind) closers.push(await (await loadListener()).listen(parts, bind));
+    if (!bind) return;
+    const { Broker, listen } = await loadListener();
+    const broker = new Broker(parts);
+    receiver = broker;
+    closers.push(() => broker.stop(), await listen(parts, bind, broker));
   };
 }

@@ -22,7 +22,7 @@ const REFUSED: readonly (readonly [names: RegExp, reason: string])[] = [
   ],
   [/^(?:eval(?:sha)?(?:_ro)?|script|fcall(?:_ro)?|function)$/, "scripts would not be atomic across regions"],
   [/^(?:(?:un)?watch|delifeq)$/, "a node can't check for writes that other regions have already accepted"],
-  [/^(?:[ps]?(?:un)?subscribe|s?publish|pubsub|monitor)$/, "there is no pub/sub; see the change feed"],
+  [/^monitor$/, "no node sees all commands; see the change feed"],
   [/^(?:getdel|hgetdel|spop|smove)$/, "two regions could take the same value"],
   [/^(?:append|setrange)$/, "concurrent changes inside a string can't be merged"],
   [/^(?:[gs]etbit|bit\w+|pf\w+)$/, "bitmaps and HyperLogLogs have no data type here"],

@@ -15,6 +15,8 @@ export type Reply =
   /** Begins with a code in capitals, such as ERR. */
   | { readonly error: string }
   | { readonly set: readonly string[] }
+  /** A message of pub/sub, or the confirmation of a subscription. */
+  | { readonly push: readonly Reply[] }
   /** Keys and values in turns. */
   | { readonly map: readonly Reply[] };
 
@@ -63,17 +65,26 @@ export function encodeReply(reply: Reply, version: 2 | 3): string {
   const items = itemsOf(reply);
   let head = `*${items.length}`;
   if (version === 3 && "set" in reply) head = `~${items.length}`;
+  if (version === 3 && isPush(reply)) head = `>${items.length}`;
   if (version === 3 && isMap(reply)) head = `%${items.length / 2}`;
   return `${head}\r\n${items.map((item) => encodeReply(item, version)).join("")}`;
 }
 
-type Aggregate = Extract<Reply, readonly Reply[] | { set: unknown } | { map: readonly Reply[] }>;
+type Aggregate = Extract<
+  Reply,
+  readonly Reply[] | { set: unknown } | { push: readonly Reply[] } | { map: readonly Reply[] }
+>;
 
 function isMap(reply: Aggregate): reply is { readonly map: readonly Reply[] } {
   return Object.hasOwn(reply, "map");
 }
 
+function isPush(reply: Aggregate): reply is { readonly push: readonly Reply[] } {
+  return Object.hasOwn(reply, "push");
+}
+
 function itemsOf(reply: Aggregate): readonly Reply[] {
+  if (isPush(reply)) return reply.push;
   return "set" in reply ? reply.set : isMap(reply) ? reply.map : reply;
 }
 

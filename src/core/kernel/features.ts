@@ -181,6 +181,8 @@ export const FEATURES = {
   /** A part of an upload can be [sent in fragments](docs/build/files.md#send-a-part-in-fragments). Below this level, a
    *  client repeats an interrupted part of 4 MiB from its start. */
   partFragments: 6,
+  /** [Pub/sub](docs/protocols/redis.md#pubsub) at the Redis port. */
+  pubSub: 6,
 } as const;
 
 export type Feature = keyof typeof FEATURES;

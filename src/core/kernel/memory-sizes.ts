@@ -104,6 +104,8 @@ export interface MemorySizes {
   readonly membershipsBytes: number;
   /** The commands and unread replies of all Redis connections. */
   readonly redisBytes: number;
+  /** The published messages that other nodes have not confirmed yet. */
+  readonly pubSubBytes: number;
   /** The statements, portals and savepoints of all Postgres sessions. */
   readonly postgresBytes: number;
   /** The documents in the main thread. */
@@ -170,6 +172,7 @@ export function memorySizes(limitBytes: number, heapLimitBytes: number): MemoryS
     streamsBytes: ofHeap(2 / 3),
     membershipsBytes: ofHeap(1 / 8),
     redisBytes: Math.min(256 * MIB, ofHeap(1 / 4)),
+    pubSubBytes: scaled(32),
     postgresBytes: ofHeap(1 / 4),
     localDocumentsBytes: ofHeap(1 / 8),
     documentCallBytes: Math.min(1_536 * MIB, heapRoomBytes),

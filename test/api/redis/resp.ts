@@ -19,7 +19,8 @@ export function decodeReply(text: string, at = 0): [Value, number] | null {
   const length = Number(line);
   if (type === "$" || type === "=")
     return text.length < next + length + 2 ? null : [text.slice(next, next + length), next + length + 2];
-  if (type !== "*" && type !== "~" && type !== "%") throw new Error(`not a reply: ${text.slice(at, end)}`);
+  if (type !== "*" && type !== ">" && type !== "~" && type !== "%")
+    throw new Error(`not a reply: ${text.slice(at, end)}`);
   const items: Value[] = [];
   while (items.length < (type === "%" ? 2 * length : length)) {
     const item = decodeReply(text, next);
@@ -34,6 +35,8 @@ export function decodeReply(text: string, at = 0): [Value, number] | null {
 /** Matches replies to the commands that wait for them. */
 export class Conversation {
   isClosed = false;
+  /** What has arrived while no command was waiting, such as the messages of pub/sub. */
+  readonly pushed: Value[] = [];
   readonly #write: (bytes: Uint8Array) => void;
   readonly #waiting: ((reply: Value) => void)[] = [];
   #input = "";
@@ -63,7 +66,9 @@ export class Conversation {
     this.#input += Buffer.from(bytes).toString("latin1");
     for (let reply = decodeReply(this.#input); reply; reply = decodeReply(this.#input)) {
       this.#input = this.#input.slice(reply[1]);
-      this.#waiting.shift()?.(reply[0]);
+      const resolve = this.#waiting.shift();
+      if (resolve) resolve(reply[0]);
+      else this.pushed.push(reply[0]);
     }
   }
 

@@ -76,6 +76,15 @@ export const COMMANDS: Readonly<Record<string, readonly string[]>> = {
   keys: ["LONG"],
   dbsize: ["LONG"],
   flushdb: ["LONG"],
+  subscribe: ["LONG"],
+  ssubscribe: ["LONG"],
+  psubscribe: ["LONG", "KEYS"],
+  unsubscribe: ["KEYS"],
+  sunsubscribe: ["LONG"],
+  punsubscribe: ["LONG"],
+  publish: ["channel LONG"],
+  spublish: ["LONG message"],
+  pubsub: ["numsub FIELDS", "numsub KEYS", "channels LONG"],
   multi: ["LONG"],
   exec: ["LONG"],
   discard: ["LONG"],
@@ -150,6 +159,17 @@ export const REDIS_ROWS: readonly ProtocolRow[] = [
   ),
   input("MULTI with large values", ANSWERED, () => transaction("set", "large", ["v".repeat(63 * KIB)])),
   input("MULTI with many commands", /at most 256/, () => `MULTI\n${"GET k\n".repeat(10_000)}EXEC\n`),
+  input("as many channels as a command takes", ANSWERED, () => commandOf("subscribe KEYS") + command("reset")),
+  input("the costliest patterns of a connection", ANSWERED, () => {
+    const patterns = listOf(15, (index) => `*${"?".repeat(250)}${index}*`);
+    const publish = command("publish", "x".repeat(KIB), "v");
+    return command("hello", "3") + command("psubscribe", ...patterns) + publish.repeat(20);
+  }),
+  input("a message for many patterns", /at most \d+ bytes/, () => {
+    const patterns = listOf(1_000, (index) => `${"x".repeat(index)}*`);
+    const publish = command("publish", "x".repeat(KIB), "v".repeat(MIB));
+    return command("hello", "3") + command("psubscribe", ...patterns) + publish;
+  }),
   input("a pipeline of reads", ANSWERED, () => "GET text\n".repeat(10_000)),
   input("a pipeline of writes", ANSWERED, () => "INCR n\n".repeat(2_000)),
   input("a pipeline of large writes", ANSWERED, () =>
