@@ -28,7 +28,11 @@ export interface GatewayParts extends PortParts {
   readonly replica: Pick<DatabaseDeps["replica"], "node" | "region" | "owners" | "heard" | "readiness">;
   readonly others: Peers;
   /** Channels to other members: directly, or through a third member. A follower has none. */
-  readonly placement?: { readonly links: ChannelLinks; readonly detours: Pick<ChannelLinks, "open"> };
+  readonly placement?: {
+    readonly links: ChannelLinks;
+    readonly detours: Pick<ChannelLinks, "open">;
+    peers(): readonly { readonly node: string; readonly isUp: boolean; readonly isAlive: boolean }[];
+  };
   readonly version: string;
   members(): readonly Member[];
   /** The round trip between two members, estimated from their network coordinates. */

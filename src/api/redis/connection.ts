@@ -2,7 +2,6 @@ import { Signal } from "../../runtime/async/signal.ts";
 import type { Connection, Stream, Timer } from "../../runtime/env/env.ts";
 import { Client, type ClientParts } from "./client.ts";
 import { CommandReader, sizeOfWords, type Words } from "./command-reader.ts";
-import type { Broker } from "./pubsub/broker.ts";
 import { PubSubCommands } from "./pubsub/commands.ts";
 import { Subscriber } from "./pubsub/subscriber.ts";
 import { errorReply } from "./refusals.ts";
@@ -26,7 +25,6 @@ export const CONNECTION_BYTES_MAX: number = 64 * 2 ** 20;
 const TURN_MS = 10;
 
 export interface ConnectionParts extends SessionParts, ClientParts {
-  readonly broker: Broker;
   /** Called when the memory of a connection has changed by this much. */
   onGrowth(bytes: number): void;
   /** Called when a connection is closed, and none of its commands runs any more. */
@@ -70,12 +68,12 @@ export class RedisConnection implements Connection {
     this.#parts = parts;
     this.#stream = stream;
     this.#client = new Client(parts, this, number, idPrefix);
-    this.#subscriber = new Subscriber(parts.broker, parts.access, this.#client, {
+    this.#subscriber = new Subscriber(parts.server.broker, parts.access, this.#client, {
       send: (reply) => this.#send(reply),
       push: (reply, isOwn) => this.#push(reply, isOwn),
       refuse: (error) => this.#refuse(error),
     });
-    const pubSub = new PubSubCommands(parts.broker, this.#client, this.#subscriber);
+    const pubSub = new PubSubCommands(parts.server.broker, parts.db.router.everywhere, this.#client, this.#subscriber);
     this.#session = new Session(parts, this.#client, pubSub, {
       send: (reply) => this.#send(reply),
       hold: (bytes) => this.#hold(bytes),

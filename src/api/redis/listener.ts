@@ -27,8 +27,7 @@ export async function listen(parts: GatewayParts, bind: Address, broker: Broker)
   };
   const shared: ConnectionParts = {
     ...parts,
-    broker,
-    server: { keyspace: new Keyspace(db), version, wallMs: () => env.clock.wallMs() },
+    server: { keyspace: new Keyspace(db), broker, version, wallMs: () => env.clock.wallMs() },
     onGrowth(growth) {
       bytes += growth;
       if (bytes > bytesMax && growth > 0 && !isEvicting) evictLargest();

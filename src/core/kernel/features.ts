@@ -183,6 +183,8 @@ export const FEATURES = {
   partFragments: 6,
   /** [Pub/sub](docs/protocols/redis.md#pubsub) at the Redis port. */
   pubSub: 6,
+  /** Scripts, `WATCH` and `RENAME` at the [Redis port](docs/protocols/redis.md), on buckets in homes. */
+  redisPrograms: 6,
 } as const;
 
 export type Feature = keyof typeof FEATURES;

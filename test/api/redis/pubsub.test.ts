@@ -5,8 +5,8 @@ import { grantOf } from "../../../src/security/auth/grant-text.ts";
 import { clientAt } from "../../cluster/placement/records-kit.ts";
 import { settingsOf } from "../../runtime/config/settings-of.ts";
 import { simulatedIssuer, trustIn } from "../../security/oidc/persons.ts";
+import { seedsFor } from "../../seed.ts";
 import { DISK_TOKEN, type SimCluster } from "../../sim/cluster.ts";
-import { seedsFor } from "../../sim/seeds.ts";
 import { connect, ONE_NODE, withRedis } from "./cluster.ts";
 import type { Value } from "./resp.ts";
 import { expectReplies } from "./script.ts";
@@ -220,6 +220,20 @@ it("PUBSUB covers all nodes, also just after a link has broken, and a node that 
     await c.stop("ap");
     await c.kernel.sleep(1_000);
     expect(numbersOf(us)).toEqual([1]);
+  }));
+
+it("a PUBLISH in a transaction is sent in order, and only after a commit", () =>
+  withPubSub(async (c) => {
+    const us = await subscriber(c, "us");
+    await expectReplies(await connect(c, "eu"), [
+      ["PUBLISH news 1; MULTI; PUBLISH news 2; SET k v; PUBLISH news 3; EXEC", [0, "+OK", 0]],
+      ["MULTI; PUBLISH news 97; DISCARD", "+OK"],
+      ["MULTI; PUBLISH news 98; SET k v EX 315360001; EXEC", /^-ERR bad-ttl/],
+      ["MULTI; PUBLISH news 99; SUBSCRIBE news; EXEC", /^-EXECABORT/],
+      ["PUBLISH news 4", 0],
+    ]);
+    await c.kernel.sleep(1_000);
+    expect(numbersOf(us)).toEqual([1, 2, 3, 4]);
   }));
 
 it("subscriptions and messages have limits, and a slow subscriber is disconnected", () =>

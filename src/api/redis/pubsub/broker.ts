@@ -1,5 +1,4 @@
 import { InputError } from "../../../core/kernel/assert.ts";
-import { requireFeature } from "../../../core/kernel/features.ts";
 import { LruMap } from "../../../core/kernel/lru-map.ts";
 import { sizesOf } from "../../../core/kernel/memory-sizes.ts";
 import { Signal } from "../../../runtime/async/signal.ts";
@@ -18,8 +17,9 @@ import {
   SURVEY,
   type Survey,
 } from "./calls.ts";
+import { channelBucketOf } from "./channels.ts";
 import { type Attempt, HEDGE_MS, Outbox, type Peer, type Route } from "./outbox.ts";
-import { type Listener, Subscriptions } from "./subscriptions.ts";
+import { Subscriptions } from "./subscriptions.ts";
 
 // One node's part in pub/sub: it drives the outbox, delivers the batches of other nodes, and asks them for their subscriptions.
 
@@ -34,7 +34,6 @@ const TURN_MS = 10;
 const ORIGINS_MAX = 4_096;
 
 export class Broker implements Receiver {
-  /** Stores nothing. A channel has the rights of the key with its name in this bucket. */
   readonly bucket: string;
   readonly subscriptions: Subscriptions;
   readonly #parts: GatewayParts;
@@ -49,9 +48,9 @@ export class Broker implements Receiver {
   #isStopped = false;
 
   constructor(parts: GatewayParts) {
-    const { env, config, requests } = parts;
+    const { env, requests } = parts;
     this.#parts = parts;
-    this.bucket = `${config.settings["redis.bucket"]}-channels`;
+    this.bucket = channelBucketOf(parts);
     this.subscriptions = new Subscriptions(this.bucket);
     this.#outbox = new Outbox(sizesOf(env).pubSubBytes, (count) => {
       requests.messages.dropped += count;
@@ -60,12 +59,9 @@ export class Broker implements Receiver {
     this.#startedMs = env.clock.monotonicMs();
   }
 
-  requireFeature(): void {
-    requireFeature(this.#parts.db.router.everywhere.plane.state, "pubSub", "the commands of pub/sub");
-  }
-
-  /** Waits while a reachable node is far behind. Resolves with the number of receivers at this node. */
-  async publish(publication: Publication, publisher: Listener): Promise<number> {
+  /** Waits while a reachable node is far behind. Resolves with the number of receivers at this node.
+   *  @param publisher the number of its connection */
+  async publish(publication: Publication, publisher: number): Promise<number> {
     while (this.#outbox.isFull && !this.#isStopped) await this.#polled.wait();
     this.#parts.requests.messages.published += 1;
     this.#outbox.add(publication, this.#nowMs);
@@ -121,18 +117,17 @@ export class Broker implements Receiver {
     return this.#parts.env.clock.monotonicMs();
   }
 
-  #deliver(publication: Publication, publisher: Listener | null): number {
+  #deliver(publication: Publication, publisher: number | null): number {
     const receivers = this.subscriptions.deliver(publication, publisher);
     this.#parts.requests.messages.delivered += receivers;
     return receivers;
   }
 
   #peers(): Peer[] {
-    const { readiness } = this.#parts.replica;
-    return readiness.peers().map(({ node, isUp }) => ({
+    return (this.#parts.placement?.peers() ?? []).map(({ node, isUp, isAlive }) => ({
       node,
       routes: isUp ? ["direct", "detour"] : ["detour", "direct"],
-      seemsDown: !isUp && !readiness.peerReports.isAlive(node),
+      seemsDown: !isUp && !isAlive,
     }));
   }
 

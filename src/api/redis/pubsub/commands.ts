@@ -1,3 +1,4 @@
+import type { LocalShard } from "../../../db/api.ts";
 import { grantsText } from "../../../security/auth/principal.ts";
 import { fail, keywordOf, nameOf, wrongArity } from "../arguments.ts";
 import type { Client } from "../client.ts";
@@ -5,29 +6,30 @@ import type { Words } from "../command-reader.ts";
 import { globOf } from "../glob.ts";
 import type { Reply } from "../replies.ts";
 import type { Broker } from "./broker.ts";
-import type { Kind, Publication, Survey } from "./calls.ts";
+import type { Kind, Survey } from "./calls.ts";
+import { checkChannels } from "./channels.ts";
 import type { Subscriber } from "./subscriber.ts";
 import { LISTED_BYTES_MAX, listedBytesOf } from "./subscriptions.ts";
 
-// The commands of pub/sub for one connection: their arguments, rights and replies.
+// The commands about subscriptions, for one connection. PUBLISH is in connection-commands.ts, because transactions and scripts
+// can have it too.
 
-const MESSAGE_BYTES_MAX = 2 ** 20;
 /** The most names in a command. PUBSUB sends its names to all nodes. */
 const NAMES_MAX = { subscribe: 10_000, pubsub: 1_000 };
 
 export const PUBSUB_COMMANDS: readonly string[] = [
   ...["", "p", "s"].flatMap((prefix) => [`${prefix}subscribe`, `${prefix}unsubscribe`]),
-  "publish",
-  "spublish",
   "pubsub",
 ];
 
 export class PubSubCommands {
   readonly #broker: Broker;
+  readonly #node: LocalShard;
   readonly #client: Client;
   readonly #subscriber: Subscriber;
 
-  constructor(broker: Broker, client: Client, subscriber: Subscriber) {
+  constructor(broker: Broker, node: LocalShard, client: Client, subscriber: Subscriber) {
+    this.#node = node;
     this.#broker = broker;
     this.#client = client;
     this.#subscriber = subscriber;
@@ -44,29 +46,17 @@ export class PubSubCommands {
   }
 
   /** Resolves with undefined if the subscriber has sent the replies. */
-  async run(name: string, words: Words): Promise<Reply | undefined> {
+  async run(name: string, words: Words, isInTransaction: boolean): Promise<Reply | undefined> {
+    if (isInTransaction) fail(`${name.toUpperCase()} can't be in a transaction`);
     const args = words.slice(1);
     if (/^[ps]?(?:un)?subscribe$/.test(name)) return void this.#changeSubscriptions(name, words);
-    if (!this.#isRestricted) return name === "pubsub" ? this.#inspect(words) : this.publish(this.admitPublish(words));
+    if (!this.#isRestricted) return this.#inspect(words);
     if (name !== "ping")
       fail(
         `Can't execute '${name}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context`,
       );
     this.#client.admit(words, null);
     return args.length > 1 ? wrongArity(name) : ["pong", args[0] ?? ""];
-  }
-
-  /** Checks a PUBLISH or SPUBLISH, and sends nothing. */
-  admitPublish(words: Words): Publication {
-    const [name, [, channel = "", message = ""]] = [keywordOf(words[0] ?? ""), words];
-    if (words.length !== 3) wrongArity(name);
-    this.#admit(words, [channel], "write");
-    if (message.length > MESSAGE_BYTES_MAX) fail(`a message has at most ${MESSAGE_BYTES_MAX} bytes`);
-    return [name === "publish" ? "channel" : "shard", channel, message];
-  }
-
-  publish(publication: Publication): Promise<number> {
-    return this.#broker.publish(publication, this.#subscriber);
   }
 
   reset(): void {
@@ -84,7 +74,7 @@ export class PubSubCommands {
       return;
     }
     if (names.length === 0) wrongArity(name);
-    this.#admit(words, kind === "pattern" ? [] : names, "read");
+    this.#admit(words, kind === "pattern" ? [] : names);
     this.#subscriber.subscribe(kind, names);
   }
 
@@ -94,7 +84,7 @@ export class PubSubCommands {
     const kind = subcommand.startsWith("shard") ? "shard" : "channel";
     if (/^(?:shard)?numsub$/.test(subcommand)) {
       if (args.length > NAMES_MAX.pubsub) fail(`PUBSUB counts at most ${NAMES_MAX.pubsub} channels at once`);
-      this.#admit(words, args, "read");
+      this.#admit(words, args);
       const counts = await this.#survey(kind, [...new Set(args)]);
       return args.flatMap((channel) => [channel, counts.get(channel) ?? 0]);
     }
@@ -104,7 +94,7 @@ export class PubSubCommands {
       );
     if (subcommand === "numpat" && args.length > 0) wrongArity("pubsub|numpat");
     if (args.length > 1) fail(`unknown subcommand or wrong number of arguments for '${first}'. Try PUBSUB HELP.`);
-    this.#admit(words, [], "read");
+    this.#admit(words, []);
     const [pattern = null] = args;
     if (pattern !== null) globOf(pattern);
     if (subcommand === "numpat") return (await this.#survey("pattern", null)).size;
@@ -125,14 +115,8 @@ export class PubSubCommands {
     return bytes > LISTED_BYTES_MAX ? fail(`PUBSUB lists at most ${LISTED_BYTES_MAX} bytes of names`) : sums;
   }
 
-  /** Without channels, the caller needs the right on any channel. A rule that allows only some writes of a key doesn't allow
-   *  publishing, because a message has no record to check it against. */
-  #admit(words: Words, channels: Words, verb: "read" | "write"): void {
-    const { bucket } = this.#broker;
-    const keys = channels.map((channel) => nameOf(channel, "a channel"));
-    const caller = this.#client.admitChannels(words, keys, verb === "write");
-    if (keys.length === 0) caller.mustAnyRecord(verb, bucket);
-    if (!keys.every((key) => caller.mayRecord(verb, bucket, key))) throw caller.lacksRecord(verb, bucket);
-    this.#broker.requireFeature();
+  #admit(words: Words, channels: Words): void {
+    this.#client.admit(words, { keys: channels.map((channel) => nameOf(channel, "a channel")), isWrite: false });
+    checkChannels(channels, "read", this.#client.caller, this.#node);
   }
 }

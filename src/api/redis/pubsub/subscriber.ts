@@ -78,9 +78,9 @@ export class Subscriber implements Listener {
       for (const name of this.#names[kind]) this.#change(kind, name, -1);
   }
 
-  hear(key: string, push: Reply, isOwn: boolean): boolean {
+  hear(key: string, push: Reply, publisher: number | null): boolean {
     if (!this.#reader()?.mayRecord("read", this.#broker.bucket, key)) return false;
-    this.#output.push(push, isOwn);
+    this.#output.push(push, publisher === this.#client.number);
     return true;
   }
 

@@ -19,8 +19,8 @@ export function costOf(pattern: string): number {
 
 export interface Listener {
   /** Returns false, and sends nothing, if the listener may not read this key.
-   *  @param isOwn true if the listener's own connection has published the message */
-  hear(key: string, push: Reply, isOwn: boolean): boolean;
+   *  @param publisher the number of the publisher's connection; null if that is at another node */
+  hear(key: string, push: Reply, publisher: number | null): boolean;
 }
 
 interface Topic {
@@ -58,12 +58,12 @@ export class Subscriptions {
   }
 
   /** Returns the number of receivers. */
-  deliver([kind, channel, message]: Publication, publisher: Listener | null): number {
+  deliver([kind, channel, message]: Publication, publisher: number | null): number {
     const key = textOf(channel) ?? "";
     let receivers = 0;
     const send = (topic: Topic | undefined, ...head: string[]): void => {
       const push = { push: [...head, channel, message] };
-      for (const listener of topic?.listeners ?? []) if (listener.hear(key, push, listener === publisher)) receivers++;
+      for (const listener of topic?.listeners ?? []) if (listener.hear(key, push, publisher)) receivers++;
     };
     send(this.#topics[kind].get(channel), kind === "shard" ? "smessage" : "message");
     if (kind === "channel")
