@@ -56,6 +56,17 @@ export class Client {
     return this.#token === null && this.#parts.access.requiresToken;
   }
 
+  /** Updates the rights without a command, for a subscriber. Throws ReplyError if the token is no longer valid. */
+  renew(): Principal {
+    const { access } = this.#parts;
+    if (this.#token === null || !(access.requiresToken || this.#caller.isPerson)) return this.#caller;
+    const caller = access.holderOf(this.#token, this.#caller);
+    if (!caller)
+      throw new ReplyError("NOAUTH the token has expired or was revoked, or its rights must be loaded again");
+    this.#caller = caller;
+    return caller;
+  }
+
   /** For commands that were just admitted. */
   newContext(): Context {
     return {
@@ -84,7 +95,7 @@ export class Client {
 
   /** Checks the token, the rate limits, and each key with the right to it. The token is checked for each command, because it may have
    *  expired or been revoked. */
-  admit(words: Words, plan: Plan | ProgramPlan | null): void {
+  admit(words: Words, plan: Plan | Pick<ProgramPlan, "keys" | "isWrite"> | null): void {
     const { access, config, env } = this.#parts;
     const request = this.#requestOf(words, plan);
     if (this.needsLogin) {

@@ -1,9 +1,12 @@
+import type { LocalShard } from "../../db/api.ts";
 import type { Principal } from "../../security/auth/principal.ts";
 import { fail, integerOf, keywordOf, syntaxError, wrongArity } from "./arguments.ts";
 import type { Client } from "./client.ts";
 import type { Words } from "./command-reader.ts";
 import type { Keyspace, Scope } from "./keyspace.ts";
-import { type Hold, OK, type Replies, type Reply, ReplyError } from "./replies.ts";
+import type { Broker } from "./pubsub/broker.ts";
+import { checkPublish } from "./pubsub/channels.ts";
+import { type Hold, OK, type Reply, ReplyError } from "./replies.ts";
 
 // The commands that name no key: those that clients send when they connect, and those about a whole database.
 
@@ -14,6 +17,7 @@ const NAME_BYTES_MAX = 1_024;
 
 export interface Server {
   readonly keyspace: Keyspace;
+  readonly broker: Broker;
   /** Starling's version. */
   readonly version: string;
   wallMs(): number;
@@ -26,13 +30,15 @@ export interface ConnectionCommand {
   readonly isLogin?: boolean;
   /** True if no rate limit refuses the command. Redis never refuses it for load, so clients don't send it again. */
   readonly isUnmetered?: boolean;
+  /** True if rate limits and metrics count the command as a write. */
+  readonly isWrite?: boolean;
   /** When the command runs if it is in a transaction; if absent, it can't be in one. `at once` is for a command that
    *  neither reads nor changes anything. A command that runs `after commit` runs only if there is a commit. Scripts can
    *  call such a command, too, and get the reply 0. */
   readonly inTransaction?: "at once" | "after commit";
   /** Throws if the caller may not send this. It runs before `run`, and before the commit that `run` waits for. */
-  check?(args: Words, caller: Principal, bucket: string): void;
-  run(args: Words, client: Client, server: Server, hold: Hold): Reply | Replies | Promise<Reply | Replies>;
+  check?(args: Words, caller: Principal, node: Pick<LocalShard, "config" | "plane">): void;
+  run(args: Words, client: Client, server: Server, hold: Hold): Reply | Promise<Reply>;
 }
 
 interface InertCommand {
@@ -54,6 +60,12 @@ function inert(name: string): ConnectionCommand {
   return { arity, inTransaction: "at once", run: (args, _, server) => run(args, server.wallMs()) };
 }
 
+function publish(kind: "channel" | "shard"): ConnectionCommand {
+  const run: ConnectionCommand["run"] = ([channel = "", message = ""], client, { broker }) =>
+    broker.publish([kind, channel, message], client.number);
+  return { arity: 3, isWrite: true, inTransaction: "after commit", check: checkPublish, run };
+}
+
 const scopeOf = (client: Client): Scope => ({ context: client.newContext(), bucket: client.bucket });
 
 export const CONNECTION_COMMANDS: ReadonlyMap<string, ConnectionCommand> = new Map(
@@ -71,6 +83,8 @@ export const CONNECTION_COMMANDS: ReadonlyMap<string, ConnectionCommand> = new M
     info: { arity: -1, inTransaction: "at once", run: (_, __, { version }) => infoOf(version) },
     select: { arity: 2, isUnmetered: true, run: select },
     client: { arity: -2, run: aboutClient },
+    publish: publish("channel"),
+    spublish: publish("shard"),
     scan: { arity: -2, run: (args, client, { keyspace }) => keyspace.scan(scopeOf(client), args) },
     keys: {
       arity: 2,

@@ -1,5 +1,6 @@
 import type { Closer } from "../../storage/close-all.ts";
 import type { GatewayParts } from "../gateway/gateway.ts";
+import { type Receiver, servePubSub } from "./pubsub/calls.ts";
 import { loadCommands, PROGRAM, READS, WRITES } from "./shard-ops.ts";
 
 // The Redis protocol, for sessions, caches and counters. A command takes this path:
@@ -10,7 +11,7 @@ import { loadCommands, PROGRAM, READS, WRITES } from "./shard-ops.ts";
 //
 //   session.ts → routing.ts → programs/runner.ts → programs/table.ts or key-commands/
 //
-// layout.ts says how Redis' values are stored as records.
+// layout.ts says how Redis' values are stored as records. pubsub/ has the channels, which store nothing.
 
 let listener: typeof import("./listener.ts") | undefined;
 
@@ -26,8 +27,14 @@ export function serveRedis(parts: GatewayParts): (closers: Closer[]) => Promise<
   parts.db.router.serve(READS);
   parts.db.router.serve(WRITES);
   parts.db.router.serve(PROGRAM);
+  let receiver: Receiver | undefined;
+  if (parts.placement) servePubSub(parts.placement.links, () => receiver);
   return async (closers) => {
     const bind = parts.config.settings["redis.bind"];
-    if (bind) closers.push(await (await loadListener()).listen(parts, bind));
+    if (!bind) return;
+    const { Broker, listen } = await loadListener();
+    const broker = new Broker(parts);
+    receiver = broker;
+    closers.push(() => broker.stop(), await listen(parts, bind, broker));
   };
 }

@@ -5,8 +5,9 @@ import type { Client } from "./client.ts";
 import { sizeOfWords, type Words } from "./command-reader.ts";
 import { CONNECTION_COMMANDS, type ConnectionCommand, type Server } from "./connection-commands.ts";
 import { type Call, checkArity, type Outcome, type Plan, type ProgramPlan, planOf, programPlanOf } from "./plans.ts";
+import type { PubSubCommands } from "./pubsub/commands.ts";
 import { errorReply, statusOf, unsupported } from "./refusals.ts";
-import { type Hold, isError, OK, Replies, type Reply, ReplyError, sizeOf } from "./replies.ts";
+import { type Hold, isError, OK, type Reply, ReplyError, sizeOf } from "./replies.ts";
 import { route, routeProgram } from "./routing.ts";
 import { type Executor, type Queued, Transaction, tooManyKeys } from "./transaction.ts";
 
@@ -33,12 +34,13 @@ export interface Output {
   isDropped(): boolean;
 }
 
-/** Undefined if the connection has ended. */
-type Response = Reply | Replies | undefined;
+/** Undefined if the connection has ended, or if the command has sent its replies itself. */
+type Response = Reply | undefined;
 
 export class Session {
   readonly #parts: SessionParts;
   readonly #client: Client;
+  readonly #pubSub: PubSubCommands;
   readonly #output: Output;
   /** Commands that were admitted and have not run yet: only reads, or only writes. */
   #batch: Plan[] = [];
@@ -47,7 +49,8 @@ export class Session {
   /** True from a WATCH, which is always refused, until the watch would have ended. */
   #isWatchRefused = false;
 
-  constructor(parts: SessionParts, client: Client, output: Output) {
+  constructor(parts: SessionParts, client: Client, pubSub: PubSubCommands, output: Output) {
+    this.#pubSub = pubSub;
     this.#parts = parts;
     this.#client = client;
     this.#output = output;
@@ -61,6 +64,8 @@ export class Session {
   /** Takes the next command. If it returns a promise, the caller must wait for it. The command may run only at the next `flush`. */
   take(words: Words): Promise<void> | null {
     const name = keywordOf(words[0] ?? "");
+    if (this.#pubSub.takes(name))
+      return this.#afterBatch(() => this.#pubSub.run(name, words, this.#transaction !== null));
     let plan: Plan | ProgramPlan | null = null;
     try {
       plan = planOf(name, words) ?? programPlanOf(name, words);
@@ -74,7 +79,7 @@ export class Session {
           this.#leaveOldState(name, words);
           throw error;
         });
-      return this.#afterBatch(run, /^(?:exec|flushdb)$/.test(name));
+      return this.#afterBatch(run, /^(?:exec|flushdb|s?publish)$/.test(name));
     }
     if ("keys" in plan) return this.#takeProgram(words, plan);
     const admitted = plan;
@@ -167,8 +172,7 @@ export class Session {
       if (this.#transaction) this.#transaction.hasFailed = true;
       return errorReply(error, this.#parts.env);
     });
-    if (reply instanceof Replies) for (const each of reply.all) this.#send(each, isWrite, startedMs);
-    else if (reply !== undefined) this.#send(reply, isWrite, startedMs);
+    if (reply !== undefined) this.#send(reply, isWrite, startedMs);
   }
 
   async #runWithoutKeys(name: string, words: Words): Promise<Response> {
@@ -185,15 +189,17 @@ export class Session {
     checkArity(name, words, command?.arity ?? 1);
     if (name === "reset") {
       this.#endTransaction();
+      this.#pubSub.reset();
       client.reset();
       return { status: "RESET" };
     }
     // If a rate limit refused MULTI, the commands after it would run one by one.
     const isMetered = command !== undefined && !command.isUnmetered;
-    if (!command?.isLogin && (isMetered || client.needsLogin)) client.admit(words, null);
+    if (!command?.isLogin && (isMetered || client.needsLogin))
+      client.admit(words, command?.isWrite ? { keys: [], isWrite: true } : null);
     if (!command) return this.#controlTransaction(name);
     if (this.#transaction && !command.inTransaction) fail(`${name.toUpperCase()} can't be in a transaction`);
-    command.check?.(words.slice(1), client.caller, client.bucket);
+    command.check?.(words.slice(1), client.caller, this.#parts.db.router.everywhere);
     if (!this.#transaction) return command.run(words.slice(1), client, this.#parts.server, this.#output.hold);
     if (command.inTransaction === "after commit")
       return this.#queue({ kind: "local", words, run: () => this.#replyOf(command, words) });
@@ -204,8 +210,9 @@ export class Session {
   /** Runs a command of a transaction or a script. Never rejects. */
   async #replyOf(command: ConnectionCommand, words: Words): Promise<Reply> {
     try {
-      const reply = await command.run(words.slice(1), this.#client, this.#parts.server, this.#output.hold);
-      return reply instanceof Replies ? reply.all : reply;
+      // A script's holder has checked the command with its own settings.
+      command.check?.(words.slice(1), this.#client.caller, this.#parts.db.router.everywhere);
+      return await command.run(words.slice(1), this.#client, this.#parts.server, this.#output.hold);
     } catch (error) {
       return errorReply(error, this.#parts.env);
     }

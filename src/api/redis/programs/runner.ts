@@ -131,7 +131,7 @@ class Runner implements Program {
     }
     if (inert) return inert.run(args, this.records.nowMs);
     if (own?.inTransaction !== "after commit") fail("This Redis command is not allowed from script");
-    own.check?.(args, this.context.caller, this.bucket);
+    own.check?.(args, this.context.caller, this.local);
     mustHaveRoom(this.#bytes + sizeOf(words));
     this.#bytes += sizeOf(words);
     this.#deferred.push(words);
