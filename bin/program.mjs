@@ -38,6 +38,8 @@ const PACKAGE_FILES = [
     reader: "/automerge_wasm.cjs",
     call: "require('fs').readFileSync(wasmPath)",
   },
+  // src/package.ts reads this one.
+  { file: "lua-redis-wasm/dist/redis_lua.wasm" },
 ];
 
 /** What stands in the place of modules that look for a compiled part, or that nobody needs. */
@@ -166,7 +168,7 @@ function llhttpAsModule(id) {
 }
 
 function unpackWhenRead(code, id) {
-  const read = PACKAGE_FILES.find(({ reader }) => withSlashes(id).endsWith(reader));
+  const read = PACKAGE_FILES.find(({ reader }) => reader && withSlashes(id).endsWith(reader));
   if (!read) return null;
   if (!code.includes(read.call)) throw new Error(`${id} no longer reads its file by ${read.call}`);
   return sameLines(code.replace(read.call, `require("zlib").brotliDecompressSync(${read.call})`));

@@ -44,6 +44,13 @@ export function readPages(folder: "console" | "examples"): [string, Uint8Array][
   return names.map((name) => [`${folder}/${basename(name, PACKED)}`, read(join(path, name))]);
 }
 
+/** The Lua engine for Redis scripts. A bundle has it beside its code, compressed (bin/program.mjs). */
+export function readLuaWasm(): Buffer {
+  const packed = join(import.meta.dirname, "redis_lua.wasm");
+  if (existsSync(packed)) return brotliDecompressSync(readFileSync(packed));
+  return readFileSync(join(dirname(createRequire(import.meta.url).resolve("lua-redis-wasm")), basename(packed)));
+}
+
 /** Loads a part of Ajv synchronously, in a checkout. The installed package has Ajv in its bundle. */
 export function requireAjv(name: "ajv" | "ajv/dist/2020.js" | "ajv-formats"): ReturnType<NodeJS.Require> {
   return createRequire(import.meta.url)(name);

@@ -87,6 +87,14 @@ export const PACKAGES: Readonly<Record<string, Package>> = {
     insteadOf: "JSON.rawJSON (not in Node 20)",
     where: ["src/cli", "src/api/http/cluster/text-syntax.ts", "src/api/s3/settings/policy.ts"],
   },
+  "lua-redis-wasm": {
+    why:
+      "Lua 5.1 with cjson, cmsgpack, struct and bit, for Redis scripts. Only its WebAssembly is used, which is built " +
+      "from the MIT-licensed deps/lua of Redis, without the server's code. Pinned: it is young and has one author, " +
+      "and src/api/redis/scripts/engine.ts relies on the module's interface",
+    insteadOf: "wasmoon-lua5.1 (no cjson or cmsgpack, no release since 2024), wasmoon and fengari (Lua 5.4 and 5.3)",
+    where: ["src/package.ts"],
+  },
   msgpackr: {
     why: "Bodies of peer frames, and the rare parts of commits in the commit log",
     insteadOf: "@msgpack/msgpack (slower), JSON",

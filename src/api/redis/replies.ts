@@ -14,7 +14,9 @@ export type Reply =
   | { readonly status: string }
   /** Begins with a code in capitals, such as ERR. */
   | { readonly error: string }
-  | { readonly set: readonly string[] }
+  /** A script's value of a type that only RESP 3 has: its encoding without the last line end, and its substitute. */
+  | { readonly resp3: string; readonly resp2: string | number }
+  | { readonly set: readonly Reply[] }
   /** Keys and values in turns. */
   | { readonly map: readonly Reply[] };
 
@@ -60,6 +62,7 @@ export function encodeReply(reply: Reply, version: 2 | 3): string {
   if ("integer" in reply) return `:${reply.integer}\r\n`;
   // An error may quote a client's bytes, which must not end the line.
   if ("error" in reply) return `-${reply.error.replaceAll(/[\r\n]/g, " ")}\r\n`;
+  if ("resp3" in reply) return version === 3 ? `${reply.resp3}\r\n` : encodeReply(reply.resp2, version);
   const items = itemsOf(reply);
   let head = `*${items.length}`;
   if (version === 3 && "set" in reply) head = `~${items.length}`;
@@ -73,7 +76,7 @@ function isMap(reply: Aggregate): reply is { readonly map: readonly Reply[] } {
   return Object.hasOwn(reply, "map");
 }
 
-function itemsOf(reply: Aggregate): readonly Reply[] {
+export function itemsOf(reply: Aggregate): readonly Reply[] {
   return "set" in reply ? reply.set : isMap(reply) ? reply.map : reply;
 }
 
@@ -88,7 +91,9 @@ export type Hold = (bytes: number) => Promise<boolean>;
 /** About how much memory a reply takes. */
 export function sizeOf(reply: Reply): number {
   if (typeof reply === "string") return ITEM_BYTES + reply.length;
-  if (typeof reply !== "object" || reply === null || "status" in reply || "integer" in reply) return ITEM_BYTES;
+  if (typeof reply !== "object" || reply === null || "integer" in reply) return ITEM_BYTES;
+  if ("status" in reply) return sizeOf(reply.status);
+  if ("resp3" in reply) return sizeOf(reply.resp3);
   if ("error" in reply) return sizeOf(reply.error);
   return itemsOf(reply).reduce((sum: number, item) => sum + sizeOf(item), ITEM_BYTES);
 }

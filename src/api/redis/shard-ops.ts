@@ -16,7 +16,8 @@ const reply: z.ZodType<Reply> = z.lazy(() =>
     z.object({ integer: binary }),
     z.object({ status: binary }),
     z.object({ error: binary.transform(withoutTryAgain) }),
-    z.object({ set: z.array(binary) }),
+    z.object({ resp3: binary, resp2: z.union([binary, z.number()]) }),
+    z.object({ set: z.array(reply) }),
     z.object({ map: z.array(reply) }),
   ]),
 );

@@ -63,6 +63,8 @@ export interface MemorySizes {
   readonly ruleCacheBytes: number;
   /** The encoded responses of the Consul API. */
   readonly consulCacheBytes: number;
+  /** The texts of Redis scripts. */
+  readonly scriptCacheBytes: number;
 
   /** SQLite's pages for the writer of a large store. */
   readonly writerCacheBytes: number;
@@ -104,6 +106,8 @@ export interface MemorySizes {
   readonly membershipsBytes: number;
   /** The commands and unread replies of all Redis connections. */
   readonly redisBytes: number;
+  /** The Lua engine, which runs one Redis script at a time. It is outside the heap, and can't exceed 64 MiB. */
+  readonly scriptBytes: number;
   /** The statements, portals and savepoints of all Postgres sessions. */
   readonly postgresBytes: number;
   /** The documents in the main thread. */
@@ -149,6 +153,7 @@ export function memorySizes(limitBytes: number, heapLimitBytes: number): MemoryS
     tokenCacheBytes: scaled(16),
     ruleCacheBytes: scaled(32),
     consulCacheBytes: scaled(32),
+    scriptCacheBytes: scaled(32),
 
     writerCacheBytes: scaled(32),
     keyFilterBytes: scaled(64),
@@ -170,6 +175,7 @@ export function memorySizes(limitBytes: number, heapLimitBytes: number): MemoryS
     streamsBytes: ofHeap(2 / 3),
     membershipsBytes: ofHeap(1 / 8),
     redisBytes: Math.min(256 * MIB, ofHeap(1 / 4)),
+    scriptBytes: Math.min(48 * MIB, ofHeap(1 / 6)),
     postgresBytes: ofHeap(1 / 4),
     localDocumentsBytes: ofHeap(1 / 8),
     documentCallBytes: Math.min(1_536 * MIB, heapRoomBytes),
