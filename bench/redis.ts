@@ -9,6 +9,7 @@ import { type Figure, machineLine, median, type Report, versionOf } from "./mach
 import { Member, somePort } from "./member.ts";
 import { type BenchNode, withNodes } from "./nodes.ts";
 import { nth, planOf, progress } from "./plan.ts";
+import { compareLimiters } from "./redis-scripts.ts";
 import { PADDING, scriptOf, VALUE_BYTES } from "./workloads.ts";
 import { CONNECTIONS, requireWrk, wrk } from "./wrk.ts";
 
@@ -137,7 +138,10 @@ export async function run(): Promise<Report> {
           compare(
             [overResp("Starling", first, port), overResp("Valkey", valkey, port + 1)],
             [overHttp("HTTP from the client library", second, false), overHttp("plain HTTP", third, true)],
-          ),
+          ).then(async (some) => [
+            ...some,
+            ...(await compareLimiters({ name: "Starling", processes: [first] }, port, SIZE)),
+          ]),
         ),
       ),
     );

@@ -15,7 +15,17 @@ export interface DatabaseDeps {
   readonly config: Config;
   readonly env: Pick<
     Env,
-    "clock" | "timers" | "spans" | "rng" | "sha256" | "log" | "secretBytes" | "certificates" | "packing" | "memory"
+    | "clock"
+    | "timers"
+    | "spans"
+    | "rng"
+    | "sha256"
+    | "log"
+    | "cryptography"
+    | "secretBytes"
+    | "certificates"
+    | "packing"
+    | "memory"
   >;
   readonly replica: ReplicaApi;
   /** The documents that are open at this node, and the hub that connects their editors. */

@@ -7,6 +7,7 @@ import { starlingWith } from "./command.ts";
 import { missing } from "./faults.ts";
 import { Comparison } from "./redis-parity/comparison.ts";
 import { type Command, RandomCommands } from "./redis-parity/random-commands.ts";
+import { SCRIPT_COMMANDS } from "./redis-parity/scripts.ts";
 import { type Client, connectTo, startNode, startValkey } from "./redis-parity/servers.ts";
 
 // One real node beside a real Valkey.
@@ -159,6 +160,12 @@ describe.skipIf(lacking !== "")("a node and Valkey", () => {
     const countOf = (error: string): number => comparison.errors.filter((one) => one.startsWith(`-${error}`)).length;
     expect(MAIN_ERRORS.filter((error) => countOf(error) < 20)).toEqual([]);
     expect(comparison.errors.length).toBeLessThan(COMMANDS / 3);
+  });
+
+  it.each(["2", "3"])("give the same replies to scripts in RESP %s", async (version) => {
+    const [clients, comparison] = [await connectToBoth(), new Comparison()];
+    await comparison.run(clients, [["hello", version], ...SCRIPT_COMMANDS]);
+    expect(comparison.differences).toEqual([]);
   });
 
   it("read inline commands and malformed input alike", async () => {

@@ -90,8 +90,8 @@ export const PACKAGES: Readonly<Record<string, Package>> = {
   "lua-redis-wasm": {
     why:
       "Lua 5.1 with cjson, cmsgpack, struct and bit, for Redis scripts. Only its WebAssembly is used, which is built " +
-      "from the MIT-licensed deps/lua of Redis, without the server's code. Pinned: it is young and has one author, " +
-      "and src/api/redis/scripts/engine.ts relies on the module's interface",
+      "from deps/lua of Redis 8.4: files with their own MIT licence, and none of the server's. Later versions take " +
+      "them from Valkey. Pinned: it is young and has one author, and scripts/engine.ts relies on the module's interface",
     insteadOf: "wasmoon-lua5.1 (no cjson or cmsgpack, no release since 2024), wasmoon and fengari (Lua 5.4 and 5.3)",
     where: ["src/package.ts"],
   },

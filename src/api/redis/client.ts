@@ -107,6 +107,12 @@ export class Client {
     if (keys.length > 1) caller.meter?.countMore(request, keys.length - 1, env.clock.monotonicMs());
   }
 
+  /** Counts the calls that a program has made beyond the keys that `admit` has counted. */
+  countCalls(plan: ProgramPlan, calls: number): void {
+    const more = calls - Math.max(1, plan.keys.length);
+    if (more > 0) this.#caller.meter?.countMore(this.#requestOf([], plan), more, this.#parts.env.clock.monotonicMs());
+  }
+
   /** Writes a refusal to the audit log, whichever node has made it. Returns false if the connection must be closed: it is over its caller's
    *  limit, or its token is no longer valid. Libraries log in again only on a new connection. */
   staysAfter(error: string, method: string): boolean {

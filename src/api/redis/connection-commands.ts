@@ -4,6 +4,7 @@ import type { Client } from "./client.ts";
 import type { Words } from "./command-reader.ts";
 import type { Keyspace, Scope } from "./keyspace.ts";
 import { type Hold, OK, type Replies, type Reply, ReplyError } from "./replies.ts";
+import type { ScriptCache } from "./scripts/cache.ts";
 
 // The commands that name no key: those that clients send when they connect, and those about a whole database.
 
@@ -14,6 +15,7 @@ const NAME_BYTES_MAX = 1_024;
 
 export interface Server {
   readonly keyspace: Keyspace;
+  readonly scripts: ScriptCache;
   /** Starling's version. */
   readonly version: string;
   wallMs(): number;
@@ -27,7 +29,7 @@ export interface ConnectionCommand {
   /** True if no rate limit refuses the command. Redis never refuses it for load, so clients don't send it again. */
   readonly isUnmetered?: boolean;
   /** When the command runs if it is in a transaction; if absent, it can't be in one. `at once` is for a command that
-   *  neither reads nor changes anything. A command that runs `after commit` runs only if there is a commit. Scripts can
+   *  neither reads nor changes a record. A command that runs `after commit` runs only if there is a commit. Scripts can
    *  call such a command, too, and get the reply 0. */
   readonly inTransaction?: "at once" | "after commit";
   /** Throws if the caller may not send this. It runs before `run`, and before the commit that `run` waits for. */
@@ -71,6 +73,7 @@ export const CONNECTION_COMMANDS: ReadonlyMap<string, ConnectionCommand> = new M
     info: { arity: -1, inTransaction: "at once", run: (_, __, { version }) => infoOf(version) },
     select: { arity: 2, isUnmetered: true, run: select },
     client: { arity: -2, run: aboutClient },
+    script: { arity: -2, inTransaction: "at once", run: (args, client, { scripts }) => scripts.run(args, client) },
     scan: { arity: -2, run: (args, client, { keyspace }) => keyspace.scan(scopeOf(client), args) },
     keys: {
       arity: 2,

@@ -5,6 +5,7 @@ import type { Closer } from "../../storage/close-all.ts";
 import type { GatewayParts } from "../gateway/gateway.ts";
 import { type ConnectionParts, RedisConnection } from "./connection.ts";
 import { Keyspace } from "./keyspace.ts";
+import { ScriptCache } from "./scripts/cache.ts";
 
 // Accepts connections, and limits their number and their memory together.
 
@@ -24,7 +25,7 @@ export async function listen(parts: GatewayParts, bind: Address): Promise<Closer
   };
   const shared: ConnectionParts = {
     ...parts,
-    server: { keyspace: new Keyspace(db), version, wallMs: () => env.clock.wallMs() },
+    server: { keyspace: new Keyspace(db), scripts: new ScriptCache(parts), version, wallMs: () => env.clock.wallMs() },
     onGrowth(growth) {
       bytes += growth;
       if (bytes > bytesMax && growth > 0 && !isEvicting) evictLargest();

@@ -55,6 +55,8 @@ export interface Outcome {
   readonly reply: Reply;
   /** Commands that it has called, and that the connection's node runs after the commit (`ConnectionCommand`). */
   readonly deferred: readonly Words[];
+  /** How many calls it has made, for rate limits. */
+  readonly calls: number;
 }
 
 interface Splitting {

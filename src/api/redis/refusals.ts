@@ -20,7 +20,7 @@ const REFUSED: readonly (readonly [names: RegExp, reason: string])[] = [
     /^x(?:ack|add|autoclaim|claim|del|group|info|len|pending|range|read|revrange|setid|trim)\w*$/,
     "streams have one order, which regions that write concurrently can't agree on; see the change feed",
   ],
-  [/^(?:eval(?:sha)?(?:_ro)?|script|fcall(?:_ro)?|function)$/, "scripts would not be atomic across regions"],
+  [/^(?:fcall(?:_ro)?|function)$/, "nodes store no functions: use EVAL"],
   [/^(?:(?:un)?watch|delifeq)$/, "a node can't check for writes that other regions have already accepted"],
   [/^(?:[ps]?(?:un)?subscribe|s?publish|pubsub|monitor)$/, "there is no pub/sub; see the change feed"],
   [/^(?:getdel|hgetdel|spop|smove)$/, "two regions could take the same value"],

@@ -65,6 +65,7 @@ export class Session {
     try {
       plan = planOf(name, words) ?? programPlanOf(name, words);
       if (plan) this.#client.admit(words, plan);
+      if (plan && "keys" in plan) plan = this.#parts.server.scripts.withText(name, plan, this.#client);
     } catch (error) {
       return this.#afterBatch(() => Promise.reject(error), plan?.isWrite);
     }
@@ -265,6 +266,9 @@ export class Session {
         keys: [...new Set(plans.flatMap(({ keys }) => keys))],
         commands: plans.map(({ words }) => words),
         needsMajority: this.#needsMajority,
+      }).then((outcomes) => {
+        for (const [at, plan] of plans.entries()) this.#client.countCalls(plan, outcomes[at]?.calls ?? 0);
+        return outcomes;
       }),
     finish: async ({ reply, deferred }) => {
       for (const words of deferred) {

@@ -42,7 +42,7 @@ const program = z.object({ bucket: z.string(), keys: z.array(z.string()), comman
 
 const PROGRAM_CODEC = jsonCodec<ProgramRequest, Outcome[]>(
   { ...asIs<ProgramRequest>(program), encode: (request) => ({ ...request, commands: inBase64(request.commands) }) },
-  { ...asIs<Outcome[]>(z.array(z.object({ reply, deferred: commands }))), encode: inBase64 },
+  { ...asIs<Outcome[]>(z.array(z.object({ reply, deferred: commands, calls: z.number() }))), encode: inBase64 },
 );
 
 /** A node loads the commands when it first needs them. */

@@ -68,7 +68,7 @@ export class Transaction {
     const commands = this.#queued.filter((command) => command.kind !== "local");
     const plans = commands.flatMap((command) => (command.kind === "calls" ? [command.plan] : []));
     if (plans.length === commands.length)
-      return (await executor.runPlans(plans)).map((reply) => ({ reply, deferred: [] }));
+      return (await executor.runPlans(plans)).map((reply) => ({ reply, deferred: [], calls: 0 }));
     return executor.runProgram(
       commands.map(({ kind, words, plan }) =>
         kind === "program" ? plan : { words, keys: keysOf(plan), isWrite: plan.isWrite },

@@ -189,6 +189,7 @@ export const SETTINGS = {
 
   "redis.bind": optional(address, "address for Redis clients (TCP); its usual port is 6379", "off"),
   "redis.bucket": setting(redisBucket, "redis", "bucket of Redis' database 0; database 2 is this name with -db2"),
+  "redis.scripts": live(boolean, "true", "run the Lua scripts of Redis clients"),
   "redis.set_nx": live(
     oneOf("node", "majority"),
     "node",

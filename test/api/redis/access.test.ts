@@ -181,5 +181,28 @@ it("each key counts towards a rate limit, and a connection above a limit is clos
     expect((await stranger.pipeline(...Array(101).fill("PING"))).at(-1)).toMatch(/^-ERR too-many-requests/);
   }));
 
+it("rights and rate limits apply to each call of a script", () =>
+  secured(async (c, admin) => {
+    const [get, increment] = ["return(redis.call('get','k'))", "redis.call('incr','k')".repeat(5)];
+    const app = await loggedIn(c, await tokenFor(admin, "app", "read:redis", "write:redis"));
+    await admin("PUT /v1/limits/app", { writes: 3 });
+    await expectReplies(app, [
+      [`EVAL ${increment} 0`, null],
+      ["INCR k", /^-ERR too-many-requests/],
+    ]);
+    await expectReplies(await loggedIn(c, await tokenFor(admin, "reader", "read:redis")), [
+      [`EVAL ${get} 1 k`, "5"],
+      [`EVAL ${increment} 1 k`, /^-NOPERM /],
+      ["SCRIPT FLUSH", /^-NOPERM /],
+    ]);
+    await expectReplies(await loggedIn(c, await tokenFor(admin, "writer", "write:redis")), [
+      [`EVAL ${get} 1 k`, /^-NOPERM /],
+    ]);
+    await expectReplies(await loggedIn(c, await tokenFor(admin, "other", "read:other")), [
+      ["EVAL return 0", /^-NOPERM /],
+      ["SCRIPT LOAD return", /^-NOPERM /],
+    ]);
+  }));
+
 it("a node that needs no token accepts the password of an old URL", () =>
   withRedis(async (c) => void (await loggedIn(c, "old-password")), {}, ONE_NODE));

@@ -4,7 +4,7 @@ export function encodeCommand(words: readonly string[]): Buffer {
   return Buffer.from(`*${words.length}\r\n${words.map((word) => `$${word.length}\r\n${word}\r\n`).join("")}`, "latin1");
 }
 
-/** A status keeps its `+`, and an error its `-`. An integer is a number if it is safe. */
+/** A status keeps its `+`, an error its `-`, and the simple types of RESP 3 their signs. An integer is a number if it is safe. */
 export type Value = null | string | number | bigint | Value[] | Set<Value> | Map<Value, Value>;
 
 /** The reply at this position, and the position after it. Null if it is incomplete. */
@@ -13,7 +13,7 @@ export function decodeReply(text: string, at = 0): [Value, number] | null {
   if (end < 0) return null;
   const [type, line] = [text[at], text.slice(at + 1, end)];
   let next = end + 2;
-  if (type === "+" || type === "-") return [type + line, next];
+  if (type && "+-,#(".includes(type)) return [type + line, next];
   if (type === ":") return [Number.isSafeInteger(Number(line)) ? Number(line) : BigInt(line), next];
   if (type === "_" || line === "-1") return [null, next];
   const length = Number(line);

@@ -64,6 +64,11 @@ export const COMMANDS: Readonly<Record<string, readonly string[]>> = {
   sunion: ["KEYS"],
   sinter: ["KEYS"],
   sdiff: ["KEYS"],
+  eval: ["LONG 0", "return 0 ab…"],
+  eval_ro: ["return 10000 KEYS"],
+  evalsha: ["LONG 0"],
+  evalsha_ro: ["0 LONG"],
+  script: ["load LONG", "exists ab…"],
   auth: ["LONG"],
   hello: ["2 setname…"],
   ping: ["LONG"],
@@ -130,6 +135,18 @@ const withValues = (fields: readonly string[]): string[] => fields.flatMap((fiel
 const IS_READ = /^answered|^refused: (?!.*Protocol error)/;
 const TOO_MANY = /at most 131072 arguments/;
 
+const STOPPED = /script was stopped/;
+const MEMBERS = "local t = {} for i = 1, 5000 do t[i] = 'm' .. i end";
+const SCRIPTS: Readonly<Record<string, readonly [script: string, expected: RegExp]>> = {
+  "a loop around pcall": ["while true do pcall(function() while true do end end) end", STOPPED],
+  "a slow pattern": ["return string.find(string.rep('a', 3000), '.-.-.-.-b')", STOPPED],
+  "a growing string": ["local s = 'x' while true do s = s .. s end", STOPPED],
+  "many members": [`${MEMBERS} for i = 1, 256 do redis.call('sadd', 'lua' .. i, unpack(t)) end`, STOPPED],
+  "large values": ["local v = string.rep('v', 1e6) for i = 1, 256 do redis.call('set', 'lua' .. i, v) end", STOPPED],
+  "many large reads": ["while true do redis.call('hgetall', 'hash') redis.call('smembers', 'set') end", STOPPED],
+  "a long reply": ["local t = {} for i = 1, 100000 do t[i] = i end return t", ANSWERED],
+};
+
 export const REDIS_ROWS: readonly ProtocolRow[] = [
   input("a key of each type", ANSWERED, () => "SET text v\nHSET hash f 1\nSADD set m\n"),
   ...Object.entries(COMMANDS).flatMap(([name, templates]) =>
@@ -150,6 +167,12 @@ export const REDIS_ROWS: readonly ProtocolRow[] = [
   ),
   input("MULTI with large values", ANSWERED, () => transaction("set", "large", ["v".repeat(63 * KIB)])),
   input("MULTI with many commands", /at most 256/, () => `MULTI\n${"GET k\n".repeat(10_000)}EXEC\n`),
+  ...Object.entries(SCRIPTS).map(([name, [script, expected]]) =>
+    input(`a script with ${name}`, expected, () => command("eval", script, "0")),
+  ),
+  input("a pipeline of large scripts", ANSWERED, () =>
+    listOf(60, (index) => command("eval", `return ${index}`.padEnd(256 * KIB), "0")).join(""),
+  ),
   input("a pipeline of reads", ANSWERED, () => "GET text\n".repeat(10_000)),
   input("a pipeline of writes", ANSWERED, () => "INCR n\n".repeat(2_000)),
   input("a pipeline of large writes", ANSWERED, () =>

@@ -1,3 +1,4 @@
+import { createHash } from "node:crypto";
 import type { Rng } from "../../../src/core/kernel/rng.ts";
 
 // Random commands whose replies don't depend on when they run. They avoid only the deliberate differences from Valkey.
@@ -83,7 +84,13 @@ const WRITES: Readonly<Record<string, string>> = {
   hincrby: "HASH FIELD INTEGER",
   ...each("sadd srem", "SET VALUE+"),
 };
-const IN_TRANSACTION = { ...READS, ...WRITES, ping: "VALUE?", echo: "VALUE", time: "" };
+/** Runs a command of its arguments on its key. */
+const SCRIPT = "return {redis.call(ARGV[1], KEYS[1], unpack(ARGV, 2))}";
+const SCRIPTS: Readonly<Record<string, string>> = {
+  ...each("eval eval_ro", "SCRIPT 1 CALL"),
+  ...each("evalsha evalsha_ro", "SHA 1 CALL"),
+};
+const IN_TRANSACTION = { ...READS, ...WRITES, ...SCRIPTS, ping: "VALUE?", echo: "VALUE", time: "" };
 const OTHERS: Readonly<Record<string, string>> = {
   ...each("dbsize time exec discard", ""),
   keys: "PATTERN",
@@ -93,6 +100,7 @@ const OTHERS: Readonly<Record<string, string>> = {
   hello: "VERSION",
   client: "ABOUT_CLIENT",
   nonsense: "JUNK+",
+  ...SCRIPTS,
 };
 
 function each(names: string, template: string): Record<string, string> {
@@ -112,7 +120,10 @@ export class RandomCommands {
 
   /** At least this many commands. They end outside a transaction. */
   some(count: number): Command[] {
-    const commands: Command[] = [["select", this.#pick(this.#databases)]];
+    const commands: Command[] = [
+      ["select", this.#pick(this.#databases)],
+      ["script", "load", SCRIPT],
+    ];
     while (commands.length < count) commands.push(...this.#run());
     return commands.flatMap((command) => this.#withDatabase(command));
   }
@@ -219,6 +230,8 @@ export class RandomCommands {
     const past = ["0", "-1", "-9223372036854775808"];
     const words: Readonly<Record<string, () => string>> = {
       KEY: () => this.key(),
+      SCRIPT: () => SCRIPT,
+      SHA: () => createHash("sha1").update(SCRIPT).digest("hex"),
       STRING: () => keyOf("s:"),
       HASH: () => keyOf("h:"),
       SET: () => keyOf("m:"),
@@ -245,6 +258,7 @@ export class RandomCommands {
 }
 
 const CHOICES: Readonly<Record<string, readonly string[]>> = {
+  CALL: ["STRING,get", "STRING,incrby,INTEGER", "STRING,set,VALUE", "HASH,hmget,FIELD+", "SET,sadd,VALUE+", "KEY,type"],
   JUNK: ["junk", "Junk", "nx", "with space"],
   SETTING: ["nx", "XX", "get", "keepttl", "persist", "ex,SECONDS", "Px,MS", "exat,TIME", "pxat,TIME_MS"],
   CONDITION: ["nx", "XX", "gt", "lt"],

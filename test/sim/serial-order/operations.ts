@@ -190,6 +190,15 @@ export const REDIS_COMMANDS: Readonly<Record<string, readonly [Command, ...Comma
   srem: [main("SREM K b", ["set"])],
 };
 
+/** A limiter's script, and a script that reads a value and writes another. They have no spaces, which separate words. */
+const REDIS_SCRIPTS: readonly Command[] = [
+  conditional(
+    "EVAL redis.call('set',KEYS[1],0,'ex',7200,'nx')redis.call('incrby',KEYS[1],1)return(redis.call('pttl',KEYS[1])) 1 K",
+    ["counter", "number"],
+  ),
+  conditional("EVAL redis.call('set',KEYS[1],(redis.call('get',KEYS[1])or'')..'x') 1 K", ["register"]),
+];
+
 function overRedis({ line, kinds, isVariant = false, isConditional = false }: Command): Operation {
   return {
     name: line,
@@ -278,6 +287,7 @@ function onDevice({ name, kinds, change, options, isVariant = false }: Edit): Op
 export const OPERATIONS: readonly Operation[] = [
   ...HTTP_WRITES.flatMap((write) => [overHttp(write, false), overHttp(write, true)]),
   ...Object.values(REDIS_COMMANDS).flat().map(overRedis),
+  ...REDIS_SCRIPTS.map(overRedis),
   ...DEVICE_EDITS.map(onDevice),
 ];
 

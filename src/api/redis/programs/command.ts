@@ -1,6 +1,7 @@
 import type { Context, LocalShard, ProgramRecords } from "../../../db/api.ts";
 import type { Words } from "../command-reader.ts";
 import type { Reply } from "../replies.ts";
+import type { Budget } from "../scripts/budget.ts";
 
 // A command that is no call on a single key, because what it writes depends on what it reads elsewhere. It runs as a
 // program at a node that has its keys, alone or as a part of a transaction.
@@ -27,7 +28,8 @@ export interface Program {
   readonly context: Context;
   readonly bucket: string;
   readonly records: ProgramRecords;
+  readonly budget: Budget;
   /** Runs a command, which sees the program's earlier writes. Never throws: a command that is refused has written
    *  nothing, and its reply is the error. */
-  call(words: Words): Reply;
+  call(words: Words, isReadOnly?: boolean): Reply;
 }

@@ -10,10 +10,11 @@ import {
 import { fail, keywordOf } from "../arguments.ts";
 import type { Words } from "../command-reader.ts";
 import { CONNECTION_COMMANDS, INERT_COMMANDS } from "../connection-commands.ts";
-import { stepOf } from "../key-commands/table.ts";
-import { type Call, checkArity, type Outcome, type ProgramRequest, planOf } from "../plans.ts";
+import { KEY_COMMANDS, stepOf } from "../key-commands/table.ts";
+import { type Call, checkArity, OF_MANY_KEYS, type Outcome, type ProgramRequest, planOf } from "../plans.ts";
 import { errorReply, unsupported } from "../refusals.ts";
 import { REPLY_BYTES_MAX, type Reply, ReplyError, sizeOf } from "../replies.ts";
+import { type Budget, withBudget } from "../scripts/budget.ts";
 import type { Program } from "./command.ts";
 import { PROGRAM_COMMANDS } from "./table.ts";
 
@@ -26,17 +27,20 @@ export async function runCommands(local: LocalShard, context: Context, request: 
     const preparing = PROGRAM_COMMANDS.get(keywordOf(name))?.prepare?.(local);
     if (preparing) await preparing;
   }
-  const run = (records: ProgramRecords): (Outcome & { readonly hasWritten: boolean })[] => {
-    const runner = new Runner(local, context, request, records);
+  const run = (records: ProgramRecords, budget: Budget): (Outcome & { readonly hasWritten: boolean })[] => {
+    const runner = new Runner(local, context, request, records, budget);
     return commands.map((words) => {
       const writes = records.countWrites();
       return { ...runner.runCommand(words), hasWritten: records.countWrites() > writes };
     });
   };
-  const { value, unmet } = await runProgram(local, context, { bucket, keys, run });
-  return value.map(({ reply, deferred, hasWritten }) => ({
+  const { value, unmet } = await withBudget(local.env, (newBudget) =>
+    runProgram(local, context, { bucket, keys, run: (records) => run(records, newBudget()) }),
+  );
+  return value.map(({ reply, deferred, calls, hasWritten }) => ({
     reply: unmet && hasWritten ? errorReply(unmet, local.env) : reply,
     deferred,
+    calls,
   }));
 }
 
@@ -46,12 +50,15 @@ class Runner implements Program {
   readonly context: Context;
   readonly bucket: string;
   readonly records: ProgramRecords;
+  readonly budget: Budget;
   readonly #needsMajority: boolean;
   #deferred: Words[] = [];
   /** The size of the replies and the deferred commands so far. */
   #bytes = 0;
+  #calls = 0;
 
-  constructor(local: LocalShard, context: Context, request: ProgramRequest, records: ProgramRecords) {
+  constructor(local: LocalShard, context: Context, request: ProgramRequest, records: ProgramRecords, budget: Budget) {
+    this.budget = budget;
     this.local = local;
     this.context = context;
     this.bucket = request.bucket;
@@ -62,18 +69,20 @@ class Runner implements Program {
   /** Runs a command of the client. As in any transaction, a refusal by the database fails all commands. */
   runCommand(words: Words): Outcome {
     this.#deferred = [];
+    this.#calls = 0;
     try {
       const reply = this.records.atomically(() => this.#run(words, false));
       this.#bytes += sizeOf(reply);
-      return { reply, deferred: this.#deferred };
+      return { reply, deferred: this.#deferred, calls: this.#calls };
     } catch (error) {
       if (!(error instanceof ReplyError)) throw error;
-      return { reply: errorReply(error, this.local.env), deferred: [] };
+      return { reply: errorReply(error, this.local.env), deferred: [], calls: this.#calls };
     }
   }
 
-  readonly call = (words: Words): Reply => {
+  readonly call = (words: Words, isReadOnly = false): Reply => {
     try {
+      mustSuitScript(words, isReadOnly);
       return this.records.atomically(() => this.#run(words, true));
     } catch (error) {
       return errorReply(error, this.local.env);
@@ -83,6 +92,7 @@ class Runner implements Program {
   #run(words: Words, isNested: boolean): Reply {
     const name = keywordOf(words[0] ?? "");
     const plan = planOf(name, words);
+    this.#calls += plan?.calls.length ?? Number(isNested);
     if (!plan) return this.#runWithoutKeys(name, words, isNested);
     let bytes = this.#bytes;
     const replies = plan.calls.map((call) => {
@@ -138,6 +148,18 @@ class Runner implements Program {
     // The real reply is known only after the commit.
     return 0;
   }
+}
+
+/** Redis has other texts for these errors inside a script. */
+function mustSuitScript(words: Words, isReadOnly: boolean): void {
+  const name = keywordOf(words[0] ?? "");
+  const ofMany = OF_MANY_KEYS.get(name)?.each;
+  const [onKeys, own] = [KEY_COMMANDS.get(ofMany ?? name) ?? PROGRAM_COMMANDS.get(name), CONNECTION_COMMANDS.get(name)];
+  const arity = (onKeys ?? own)?.arity ?? -1;
+  if (ofMany || arity < 0 ? words.length < Math.abs(arity) : words.length !== arity)
+    fail("Wrong number of args calling command from script");
+  if (isReadOnly && (onKeys?.isWrite || own?.inTransaction === "after commit"))
+    fail("Write commands are not allowed from read-only scripts.");
 }
 
 function mustHaveRoom(bytes: number): void {

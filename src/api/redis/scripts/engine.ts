@@ -86,7 +86,9 @@ export class Engine {
   #spentSteps = 0;
 
   constructor() {
-    const module = new WebAssembly.Module(withMetering(readLuaWasm(), { onEmpty: ABORT_IMPORT, stackFloor: STACK_FLOOR }));
+    const module = new WebAssembly.Module(
+      withMetering(readLuaWasm(), { onEmpty: ABORT_IMPORT, stackFloor: STACK_FLOOR }),
+    );
     const names = WebAssembly.Module.imports(module).map(({ name }) => name);
     const refuse = (): never => {
       throw new WebAssembly.RuntimeError();
@@ -158,7 +160,11 @@ export class Engine {
       },
       // The engine asks for this after it has opened its libraries, and before it locks them.
       host_redis_props: (result: number) => {
-        this.#evaluate("assert(loadstring(ARGV[1], '=redis'))() ARGV[1] = nil collectgarbage() return {}", [], [PRELUDE]);
+        this.#evaluate(
+          "assert(loadstring(ARGV[1], '=redis'))() ARGV[1] = nil collectgarbage() return {}",
+          [],
+          [PRELUDE],
+        );
         this.#memory.fill(0, result, result + 8);
       },
       host_redis_setresp: (version: number) => {
@@ -195,7 +201,9 @@ export class Engine {
       throw new Stopped(`its reply has more than ${REPLY_BYTES_MAX} bytes`);
     const items: (string | bigint)[] = [];
     for (let at = start + 5; items.length < count; at += 5 + memory.readUInt32LE(at + 1))
-      items.push(memory[at] === INTEGER ? memory.readBigInt64LE(at + 5) : this.#read(at + 5, memory.readUInt32LE(at + 1)));
+      items.push(
+        memory[at] === INTEGER ? memory.readBigInt64LE(at + 5) : this.#read(at + 5, memory.readUInt32LE(at + 1)),
+      );
     return items;
   }
 
@@ -224,7 +232,8 @@ function u32(value: number): string {
 
 /** The reply of a command, as the module reads it. */
 function encoded(reply: Reply, isResp3: boolean): string {
-  const part = (type: number, body: string, count = body.length): string => String.fromCharCode(type) + u32(count) + body;
+  const part = (type: number, body: string, count = body.length): string =>
+    String.fromCharCode(type) + u32(count) + body;
   const integer = (value: bigint): string =>
     part(INTEGER, u32(Number(BigInt.asIntN(32, value))) + u32(Number(BigInt.asIntN(32, value >> 32n))));
   if (reply === null) return part(NULL, "");

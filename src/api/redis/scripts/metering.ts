@@ -67,7 +67,25 @@ class Reader {
 }
 
 function meteredBody(body: Reader, { onEmpty, stackFloor }: Metering): number[] {
-  const step = [GET, STEPS, CONST, 1, SUBTRACT, SET, STEPS, GET, STEPS, CONST, 0, LESS, IF, NO_RESULT, CALL, onEmpty, END];
+  const step = [
+    GET,
+    STEPS,
+    CONST,
+    1,
+    SUBTRACT,
+    SET,
+    STEPS,
+    GET,
+    STEPS,
+    CONST,
+    0,
+    LESS,
+    IF,
+    NO_RESULT,
+    CALL,
+    onEmpty,
+    END,
+  ];
   // One instruction can copy megabytes. Its length is on top of the stack, and 16 bytes count as a step.
   const stepsOfLength = [SET, LENGTH, GET, STEPS, GET, LENGTH, CONST, 4, SHIFT, SUBTRACT, SET, STEPS, GET, LENGTH];
   const checkStack = [GET, STACK, CONST, ...leb(stackFloor), LESS, IF, NO_RESULT, UNREACHABLE, END];

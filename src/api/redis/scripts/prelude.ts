@@ -145,6 +145,9 @@ function redis.set_repl(...)
   if ... ~= 3 then fail("Starling stores and replicates every write, so set_repl takes only REPL_ALL") end
 end
 
+-- Only Redis 8 has this.
+cjson.decode_array_with_array_mt = nil
+
 local out, length = {}, 0
 local function put(tag, value)
   out[length + 1], out[length + 2], length = tag, value, length + 2
