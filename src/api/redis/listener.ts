@@ -6,6 +6,7 @@ import type { GatewayParts } from "../gateway/gateway.ts";
 import { type ConnectionParts, RedisConnection } from "./connection.ts";
 import { Keyspace } from "./keyspace.ts";
 import type { Broker } from "./pubsub/broker.ts";
+import { ScriptCache } from "./scripts/cache.ts";
 
 export { Broker } from "./pubsub/broker.ts";
 
@@ -27,7 +28,13 @@ export async function listen(parts: GatewayParts, bind: Address, broker: Broker)
   };
   const shared: ConnectionParts = {
     ...parts,
-    server: { keyspace: new Keyspace(db), broker, version, wallMs: () => env.clock.wallMs() },
+    server: {
+      keyspace: new Keyspace(db),
+      broker,
+      scripts: new ScriptCache(parts),
+      version,
+      wallMs: () => env.clock.wallMs(),
+    },
     onGrowth(growth) {
       bytes += growth;
       if (bytes > bytesMax && growth > 0 && !isEvicting) evictLargest();

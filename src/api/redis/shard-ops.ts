@@ -16,7 +16,8 @@ const reply: z.ZodType<Reply> = z.lazy(() =>
     z.object({ integer: binary }),
     z.object({ status: binary }),
     z.object({ error: binary.transform(withoutTryAgain) }),
-    z.object({ set: z.array(binary) }),
+    z.object({ resp3: binary, resp2: z.union([binary, z.number()]) }),
+    z.object({ set: z.array(reply) }),
     z.object({ map: z.array(reply) }),
   ]),
 );
@@ -41,7 +42,7 @@ const program = z.object({ bucket: z.string(), keys: z.array(z.string()), comman
 
 const PROGRAM_CODEC = jsonCodec<ProgramRequest, Outcome[]>(
   { ...asIs<ProgramRequest>(program), encode: (request) => ({ ...request, commands: inBase64(request.commands) }) },
-  { ...asIs<Outcome[]>(z.array(z.object({ reply, deferred: commands }))), encode: inBase64 },
+  { ...asIs<Outcome[]>(z.array(z.object({ reply, deferred: commands, calls: z.number() }))), encode: inBase64 },
 );
 
 /** A node loads the commands when it first needs them. */

@@ -63,6 +63,8 @@ export interface MemorySizes {
   readonly ruleCacheBytes: number;
   /** The encoded responses of the Consul API. */
   readonly consulCacheBytes: number;
+  /** The texts of Redis scripts. */
+  readonly scriptCacheBytes: number;
 
   /** SQLite's pages for the writer of a large store. */
   readonly writerCacheBytes: number;
@@ -106,6 +108,8 @@ export interface MemorySizes {
   readonly redisBytes: number;
   /** The published messages that other nodes have not confirmed yet. */
   readonly pubSubBytes: number;
+  /** The Lua engine, which runs one Redis script at a time. It is outside the heap, and can't exceed 64 MiB. */
+  readonly scriptBytes: number;
   /** The statements, portals and savepoints of all Postgres sessions. */
   readonly postgresBytes: number;
   /** The documents in the main thread. */
@@ -151,6 +155,7 @@ export function memorySizes(limitBytes: number, heapLimitBytes: number): MemoryS
     tokenCacheBytes: scaled(16),
     ruleCacheBytes: scaled(32),
     consulCacheBytes: scaled(32),
+    scriptCacheBytes: scaled(32),
 
     writerCacheBytes: scaled(32),
     keyFilterBytes: scaled(64),
@@ -173,6 +178,7 @@ export function memorySizes(limitBytes: number, heapLimitBytes: number): MemoryS
     membershipsBytes: ofHeap(1 / 8),
     redisBytes: Math.min(256 * MIB, ofHeap(1 / 4)),
     pubSubBytes: scaled(32),
+    scriptBytes: Math.min(48 * MIB, ofHeap(1 / 6)),
     postgresBytes: ofHeap(1 / 4),
     localDocumentsBytes: ofHeap(1 / 8),
     documentCallBytes: Math.min(1_536 * MIB, heapRoomBytes),
