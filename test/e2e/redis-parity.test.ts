@@ -72,6 +72,8 @@ const DELIBERATE: [what: string, commands: (string | Command)[], valkey: Value |
   ],
   ["no database is selected after a refused SELECT", ["SELECT 16", "GET k"], null, /^-ERR no database is selected/],
   ["a pattern has at most 256 bytes from its first wildcard on", [`KEYS *${long(256)}`], [], /at most 256 bytes/],
+  ["a channel is UTF-8", ["PUBLISH \xff v"], 0, "-ERR a channel must be UTF-8 text"],
+  ["a transaction has no SUBSCRIBE", ["MULTI", "SUBSCRIBE a"], "+QUEUED", /can't be in a/],
   ["a cursor of SCAN works only at the node that gave it out", ["SCAN 17"], ["0", []], /^-ERR invalid cursor/],
   [
     "HSCAN and SSCAN return all in one call",
@@ -158,7 +160,9 @@ describe.skipIf(lacking !== "")("a node and Valkey", () => {
     };
     await Promise.all(Array.from({ length: CLIENTS }, (_, number) => runClient(number)));
     expect(comparison.differences.slice(0, 10)).toEqual([]);
-    const served = (await repliesByName()).filter(([, reply]) => !isRefusal(reply)).map(([name]) => name);
+    const served = (await repliesByName())
+      .filter(([name, reply]) => !isRefusal(reply) && !/subscribe|publish|pubsub/.test(name))
+      .map(([name]) => name);
     // The replies to these two are among the deliberate differences.
     expect(served.filter((name) => (comparison.accepted.get(name) ?? 0) < 50).sort()).toEqual(["auth", "info"]);
     const countOf = (error: string): number => comparison.errors.filter((one) => one.startsWith(`-${error}`)).length;

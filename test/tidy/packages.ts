@@ -168,6 +168,7 @@ export const PACKAGES: Readonly<Record<string, Package>> = {
       "src/storage/blobs/manifest.ts",
       "src/replica/chunks",
       "src/api/s3",
+      "src/api/redis/pubsub/calls.ts",
       "src/api/redis/shard-ops.ts",
       "src/runtime/transport/channels.ts",
       "src/security/oidc",

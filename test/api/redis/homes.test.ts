@@ -96,6 +96,8 @@ it("below feature level 5, only buckets without a home are served", () => {
         ["SET n 5 EX 9; INCR n", 6],
         ["SET n 1; GET n", "1"],
         ["SELECT 1; SET n 1", /^-ERR level-not-final/],
+        ["SUBSCRIBE news", /^-ERR level-not-final/],
+        ["PUBLISH news hello", /^-ERR level-not-final/],
       ]);
     },
     { nodes: nodesIn({ eu: 1 }) },

@@ -327,3 +327,28 @@ it("channels have the rights of keys, and a subscriber that loses them is discon
     },
     { secured: true },
   ));
+
+it("a subscriber stops receiving the channels of a team that it has left", () =>
+  withPubSub(
+    async (c) => {
+      const admin = clientAt(c, "eu");
+      await admin("PUT /v1/roles/member", { grants: [grantOf("read:redis-channels/team/{sub in members/}/")] });
+      const token = (await admin("POST /v1/tokens", { roles: ["member"], label: "ada" })).json.secret;
+      const owner = await connect(c, "eu");
+      await owner.send(`AUTH ${DISK_TOKEN}`);
+      const change = (op: string, team: string) =>
+        admin(`POST /v1/ops/redis-channels/members/${team}`, { ops: [{ op, value: "ada" }] });
+      for (const team of ["red", "blue"]) expect((await change("add", team)).status).toBe(200);
+      await c.kernel.sleep(1_000);
+      const exact = await subscriber(c, "eu", "SUBSCRIBE team/red/chat", token);
+      const wide = await subscriber(c, "eu", "PSUBSCRIBE team/*", token);
+      await owner.send("PUBLISH team/red/chat 1");
+      await change("remove", "red");
+      await c.kernel.sleep(500);
+      expect([...messagesOf(exact), exact.isClosed]).toEqual(["1", expect.stringMatching(/^-NOPERM /), true]);
+      await owner.pipeline("PUBLISH team/red/chat 2", "PUBLISH team/blue/chat 3");
+      await c.kernel.sleep(500);
+      expect(messagesOf(wide)).toEqual(["1", "3"]);
+    },
+    { ...ONE_NODE, secured: true },
+  ));
