@@ -337,7 +337,7 @@ it("a subscriber stops receiving the channels of a team that it has left", () =>
       const owner = await connect(c, "eu");
       await owner.send(`AUTH ${DISK_TOKEN}`);
       const change = (op: string, team: string) =>
-        admin(`POST /v1/ops/redis-channels/members/${team}`, { ops: [{ op, value: "ada" }] });
+        admin(`POST /v1/ops/redis-channels/members/${team}`, { ops: [{ op, elements: ["ada"] }] });
       for (const team of ["red", "blue"]) expect((await change("add", team)).status).toBe(200);
       await c.kernel.sleep(1_000);
       const exact = await subscriber(c, "eu", "SUBSCRIBE team/red/chat", token);
