@@ -127,7 +127,7 @@ it("a node that restarts doesn't deliver a message again whose receipt was lost"
     const [before, publisher] = [await subscriber(c, "us"), await connect(c, "eu")];
     await publish(publisher, [0]);
     await c.kernel.sleep(1_000);
-    for (const to of ["eu", "ap"]) c.kernel.links.cutOneWay("us", to);
+    c.kernel.links.cutOneWay("us", "eu");
     await publish(publisher, [1]);
     await c.kernel.sleep(200);
     c.crash("us");
@@ -135,7 +135,6 @@ it("a node that restarts doesn't deliver a message again whose receipt was lost"
     await c.kernel.sleep(500);
     const after = await subscriber(c, "us");
     await publish(publisher, [2]);
-    c.heal();
     await c.kernel.sleep(5_000);
     expect([numbersOf(before), numbersOf(after)]).toEqual([[0, 1], [2]]);
   }));
