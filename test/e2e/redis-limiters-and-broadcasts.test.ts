@@ -167,6 +167,12 @@ describe.skipIf(lacking !== "")("rate-limiter-flexible", () => {
     );
   }
 
+  /** A node that has just started refuses commands for a moment. */
+  function ignoreCatchingUp(error: Error): null {
+    if (error.message.startsWith("UNAVAILABLE catching-up")) return null;
+    throw error;
+  }
+
   it("lets exactly the limit of 500 simultaneous requests from 10 connections pass at one node", async () => {
     const { Redis } = load("ioredis");
     const connections = Array.from({ length: 10 }, (): Redis => new Redis(urlOf("eu")));
@@ -205,17 +211,22 @@ describe.skipIf(lacking !== "")("rate-limiter-flexible", () => {
     /** All users exceed their limits in all regions, until each has been refused and then admitted again somewhere. */
     async function underLoad(event: () => Promise<void>): Promise<void> {
       const [refused, readmitted] = [new Set<string>(), new Set<string>()];
+      const serving = new Set<Region>();
       let isRunning = true;
-      const visits = visitors.map(async ({ limiter, user, key }) => {
+      const visits = visitors.map(async ({ region, limiter, user, key }) => {
         for (; isRunning; await sleep(150)) {
-          if (!(await passes(limiter, user))) refused.add(key);
-          else if (refused.has(key)) readmitted.add(key);
+          const hasPassed = await passes(limiter, user).catch(ignoreCatchingUp);
+          if (hasPassed === false) refused.add(key);
+          if (hasPassed && refused.has(key)) readmitted.add(key);
+          if (hasPassed !== null) serving.add(region);
         }
       });
       const haveAll = (keys: Set<string>) => async (): Promise<boolean> => visitors.every(({ key }) => keys.has(key));
       try {
         await until("each user is refused", haveAll(refused), ANSWER_MS);
         await event();
+        serving.clear();
+        await until("each region serves", async () => serving.size === REGIONS.length, ANSWER_MS);
         readmitted.clear();
         await until("each user is admitted again", haveAll(readmitted), ANSWER_MS);
       } finally {

@@ -6,7 +6,7 @@ import type { Words } from "./command-reader.ts";
 import type { Keyspace, Scope } from "./keyspace.ts";
 import type { Broker } from "./pubsub/broker.ts";
 import { checkPublish } from "./pubsub/channels.ts";
-import { type Hold, OK, type Replies, type Reply, ReplyError } from "./replies.ts";
+import { type Hold, OK, type Reply, ReplyError } from "./replies.ts";
 import type { ScriptCache } from "./scripts/cache.ts";
 
 // The commands that name no key: those that clients send when they connect, and those about a whole database.
