@@ -190,12 +190,12 @@ it("rights and rate limits apply to each call of a script", () =>
       [`EVAL ${increment} 0`, null],
       ["INCR k", /^-ERR too-many-requests/],
     ]);
-    await expectReplies(await loggedIn(c, await tokenFor(admin, "reader", "read:redis")), [
+    await expectReplies(await loggedIn(c, await tokenFor(admin, "viewer", "read:redis")), [
       [`EVAL ${get} 1 k`, "5"],
       [`EVAL ${increment} 1 k`, /^-NOPERM /],
       ["SCRIPT FLUSH", /^-NOPERM /],
     ]);
-    await expectReplies(await loggedIn(c, await tokenFor(admin, "writer", "write:redis")), [
+    await expectReplies(await loggedIn(c, await tokenFor(admin, "counter", "write:redis")), [
       [`EVAL ${get} 1 k`, /^-NOPERM /],
     ]);
     await expectReplies(await loggedIn(c, await tokenFor(admin, "other", "read:other")), [

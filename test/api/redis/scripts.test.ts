@@ -1,4 +1,5 @@
-import { expect, it, vi } from "vitest";
+import { expect, it } from "vitest";
+import { withBudget } from "../../../src/api/redis/scripts/budget.ts";
 import { clientAt } from "../../cluster/placement/records-kit.ts";
 import type { SimCluster } from "../../sim/cluster.ts";
 import { nodesIn, setHome } from "../../sim/homes.ts";
@@ -65,20 +66,19 @@ it("a script that exceeds a limit is stopped and writes nothing, and the next sc
     expect(JSON.stringify(deep)).toBe(`${"[".repeat(64)}"-ERR reached lua stack limit"${"]".repeat(64)}`);
   }));
 
-it("the clock stops a script whose steps are slow", () =>
-  atOneNode(async (client, c) => {
-    const { clock, log } = c.member("eu").env;
-    const [now, stalled] = [clock.monotonicMs.bind(clock), { ms: 0 }];
-    vi.spyOn(clock, "monotonicMs").mockImplementation(() => now() + stalled.ms);
-    vi.spyOn(log, "warn").mockImplementation((event) => {
-      if (event === "redis.script-log") stalled.ms += 800;
-    });
-    expect(await client.send(evalOf("redis.log(redis.LOG_WARNING, 'stall')"))).toMatch(/stopped.*750 ms/);
-  }));
+it("the clock stops a script whose steps are slow", async () => {
+  let nowMs = 0;
+  const clock = { monotonicMs: () => nowMs, wallMs: () => nowMs };
+  const timers = { after: () => ({ cancel() {} }), soon() {} };
+  const running = withBudget({ clock, timers }, async (newBudget) => {
+    for (const budget = newBudget(); ; nowMs += 100) budget.spend(1);
+  });
+  await expect(running).rejects.toThrow(/stopped.*750 ms/);
+});
 
 it("the scripts of a transaction share one budget", () =>
   atOneNode(async (client) => {
-    const long = evalOf("for i = 1, 2e7 do end return redis.call('incr', KEYS[1])", "n");
+    const long = evalOf("for i = 1, 3e7 do end return redis.call('incr', KEYS[1])", "n");
     expect((await client.pipeline("MULTI", long, long, "INCR n", "EXEC")).at(-1)).toEqual([1, like(STEPS), 2]);
   }));
 
@@ -132,12 +132,14 @@ it("schemas apply to each call, and what a script can't do is refused by name", 
     expect(await client.send(evalOf("return struct.pack('i8', 2^40)"))).toMatch(/more than 4 bytes/);
   }));
 
-it("scripts log at most ten short lines a second", () =>
-  atOneNode(async (client, c) => {
-    const warn = vi.spyOn(c.member("eu").env.log, "warn");
-    await client.send(evalOf("for i = 1, 20 do redis.log(redis.LOG_WARNING, string.rep('x', 2000)) end"));
-    expect(warn.mock.calls).toEqual(Array(10).fill(["redis.script-log", { text: "x".repeat(1_024) }]));
-  }));
+it("scripts log at most ten short lines a second", async () => {
+  const lines: string[] = [];
+  const onLog = (line: unknown): void => void lines.push(JSON.stringify(line));
+  const script = evalOf("for i = 1, 20 do redis.log(redis.LOG_WARNING, string.rep('x', 2000)) end");
+  await withRedis(async (c) => void (await (await connect(c, "eu")).send(script)), {}, { ...ONE_NODE, onLog });
+  const logged = lines.filter((line) => line.includes("redis.script-log"));
+  expect(logged).toEqual(Array(10).fill(like(/"x{1024}"/)));
+});
 
 it("the cache evicts the oldest scripts, and EVAL evicts none that was loaded", () =>
   atOneNode(async (client) => {
