@@ -84,8 +84,8 @@ const WRITES: Readonly<Record<string, string>> = {
   hincrby: "HASH FIELD INTEGER",
   ...each("sadd srem", "SET VALUE+"),
 };
-/** Runs a command of its arguments on its key. */
-const SCRIPT = "return {redis.call(ARGV[1], KEYS[1], unpack(ARGV, 2))}";
+/** Runs a command of its arguments on its key. What Valkey returns for the number 2^63 depends on the processor. */
+const SCRIPT = "local r = redis.call(ARGV[1], KEYS[1], unpack(ARGV, 2)) return {r == 2^63 or r}";
 const SCRIPTS: Readonly<Record<string, string>> = {
   ...each("eval eval_ro", "SCRIPT 1 CALL"),
   ...each("evalsha evalsha_ro", "SHA 1 CALL"),
