@@ -2,6 +2,7 @@ import { expect, it } from "vitest";
 import { CONNECTION_COMMANDS } from "../../src/api/redis/connection-commands.ts";
 import { KEY_COMMANDS } from "../../src/api/redis/key-commands/table.ts";
 import { OF_MANY_KEYS } from "../../src/api/redis/plans.ts";
+import { PROGRAM_COMMANDS } from "../../src/api/redis/programs/table.ts";
 import { SESSION_COMMANDS } from "../../src/api/redis/session.ts";
 import { BUCKET_HANDLERS, OBJECT_HANDLERS } from "../../src/api/s3/operations/dispatch.ts";
 import { COMMANDS } from "../e2e/costliest-input/redis.ts";
@@ -14,7 +15,13 @@ const withRows = (table: Readonly<Record<string, readonly unknown[]>>): string[]
 const withBody = (handlers: object): string[] => Object.keys(handlers).filter((name) => /^(?:PUT|POST)/.test(name));
 
 it("each Redis command has a costliest input", () => {
-  const names = [...KEY_COMMANDS.keys(), ...OF_MANY_KEYS.keys(), ...CONNECTION_COMMANDS.keys(), ...SESSION_COMMANDS];
+  const names = [
+    ...KEY_COMMANDS.keys(),
+    ...OF_MANY_KEYS.keys(),
+    ...PROGRAM_COMMANDS.keys(),
+    ...CONNECTION_COMMANDS.keys(),
+    ...SESSION_COMMANDS,
+  ];
   expect(new Set(withRows(COMMANDS))).toEqual(new Set(names));
 });
 

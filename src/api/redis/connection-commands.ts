@@ -2,7 +2,7 @@ import type { Principal } from "../../security/auth/principal.ts";
 import { fail, integerOf, keywordOf, syntaxError, wrongArity } from "./arguments.ts";
 import type { Client } from "./client.ts";
 import type { Words } from "./command-reader.ts";
-import type { Keyspace, Scope } from "./keyspace.ts";
+import type { DatabaseCommands, Scope } from "./database-commands.ts";
 import { type Hold, OK, type Replies, type Reply, ReplyError } from "./replies.ts";
 
 // The commands that name no key: those that clients send when they connect, and those about a whole database.
@@ -13,7 +13,7 @@ const DATABASES = 16;
 const NAME_BYTES_MAX = 1_024;
 
 export interface Server {
-  readonly keyspace: Keyspace;
+  readonly keyspace: DatabaseCommands;
   /** Starling's version. */
   readonly version: string;
   wallMs(): number;

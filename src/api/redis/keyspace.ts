@@ -1,8 +1,9 @@
 import { LruMap } from "../../core/kernel/lru-map.ts";
-import type { Context, Database } from "../../db/api.ts";
+import type { Database } from "../../db/api.ts";
 import { sleep } from "../../runtime/async/sleep.ts";
 import { fail, keywordOf, syntaxError } from "./arguments.ts";
 import type { Words } from "./command-reader.ts";
+import type { DatabaseCommands, Scope } from "./database-commands.ts";
 import { type Glob, globOf } from "./glob.ts";
 import { binaryOfText, type Hold, isError, OK, type Reply, ReplyError, sizeOf, textOf } from "./replies.ts";
 import { route } from "./routing.ts";
@@ -19,18 +20,12 @@ const KEYS_MAX = 100_000;
 const TYPES = ["string", "hash", "set", "list", "zset", "stream"];
 const POLL_MS = 20;
 
-/** A client's database. */
-export interface Scope {
-  readonly context: Context;
-  readonly bucket: string;
-}
-
 interface Page {
   readonly keys: readonly string[];
   readonly cursor: string | null;
 }
 
-export class Keyspace {
+export class Keyspace implements DatabaseCommands {
   readonly #db: Database;
   readonly #cursors = new LruMap<number, string>(CURSORS_MAX);
 

@@ -1,3 +1,4 @@
+import type { RowKey } from "../../storage/store.ts";
 import { arityProblem, fail, nameOf, wrongArity } from "./arguments.ts";
 import type { Words } from "./command-reader.ts";
 import { KEY_COMMANDS } from "./key-commands/table.ts";
@@ -6,7 +7,7 @@ import { isError, OK, type Reply } from "./replies.ts";
 
 // Splits a command into calls on one key each, because its keys may be in different shards. For example, MGET is several GETs.
 
-/** The most keys in one command, or arguments after its only key. */
+/** The most keys in one command, or fields or other arguments after its only key. */
 const KEYS_MAX = 10_000;
 
 /** A command of KEY_COMMANDS, as it is sent to a node that has the key. */
@@ -48,6 +49,20 @@ export interface ProgramPlan {
 export interface ProgramRequest extends Pick<ShardCalls, "bucket" | "needsMajority"> {
   readonly keys: readonly string[];
   readonly commands: readonly Words[];
+  /** The commands run only if these keys still have their versions. */
+  readonly watched: readonly Watched[];
+}
+
+export interface Watched {
+  readonly bucket: string;
+  readonly key: string;
+  readonly version: string;
+}
+
+/** The keys that must be in the program's shard. A program without keys runs in the shard of the empty key. */
+export function placesOf({ bucket, keys, watched }: ProgramRequest): [RowKey, ...RowKey[]] {
+  const [first = { bucket, key: "" }, ...others] = [...keys.map((key) => ({ bucket, key })), ...watched];
+  return [first, ...others];
 }
 
 /** The result of one command of a program. */
@@ -93,7 +108,8 @@ export function planOf(name: string, words: Words): Plan | null {
   const { arity, isWrite } = command;
   if (!splitting) {
     checkArity(name, words, arity);
-    if (words.length - 2 > KEYS_MAX) fail(`a command has at most ${KEYS_MAX} arguments after its key`);
+    const argsMax = name === "hset" || name === "hmset" ? 2 * KEYS_MAX : KEYS_MAX;
+    if (words.length - 2 > argsMax) fail(`a command has at most ${argsMax} arguments after its key`);
     const call = callOf(name, words, 1, words.length);
     const showsValue = isWrite && (name.startsWith("get") || call.args.some((arg) => /^get$/i.test(arg)));
     return { calls: [call], isWrite, isAtomic: false, showsValue, join: onlyReply };

@@ -20,6 +20,9 @@ export type Reply =
 
 export const OK: Reply = { status: "OK" };
 
+/** The reply to EXEC if a watched key has changed. RESP 2 has a null of its own for arrays. */
+export const NULL_ARRAY: readonly Reply[] = Object.freeze([]);
+
 /** An error whose message is sent to the client as it is. */
 export class ReplyError extends Error {
   override name = "ReplyError";
@@ -54,6 +57,7 @@ export function textOf(binary: string): string | null {
 
 export function encodeReply(reply: Reply, version: 2 | 3): string {
   if (reply === null) return version === 3 ? "_\r\n" : "$-1\r\n";
+  if (reply === NULL_ARRAY) return version === 3 ? "_\r\n" : "*-1\r\n";
   if (typeof reply === "string") return `$${reply.length}\r\n${reply}\r\n`;
   if (typeof reply === "number") return `:${reply}\r\n`;
   if ("status" in reply) return `+${reply.status}\r\n`;

@@ -1,7 +1,7 @@
 import { requireFeature } from "../../core/kernel/features.ts";
 import { type Context, LEVEL_MS, mustBeTogether, problemOf, type Router } from "../../db/api.ts";
 import { sleep } from "../../runtime/async/sleep.ts";
-import type { Call, Outcome, ProgramRequest, ShardCalls } from "./plans.ts";
+import { type Call, type Outcome, type ProgramRequest, placesOf, type ShardCalls } from "./plans.ts";
 import { errorReply } from "./refusals.ts";
 import type { Reply } from "./replies.ts";
 import { PROGRAM, READS, WRITES } from "./shard-ops.ts";
@@ -29,13 +29,13 @@ export function route(router: Router, context: Context, request: Calls): Promise
   );
 }
 
-/** Rejects if nothing was written, or if that is unknown. */
-export function routeProgram(router: Router, context: Context, request: ProgramRequest): Promise<Outcome[]> {
+/** Null if a watched key has changed. Rejects if nothing was written for another reason, or if that is unknown. */
+export function routeProgram(router: Router, context: Context, request: ProgramRequest): Promise<Outcome[] | null> {
   const { everywhere } = router;
-  const keys = request.keys.map((key) => ({ bucket: request.bucket, key }));
+  const keys = placesOf(request);
   return retrying(router, () => {
-    const shard = router.shardOf(keys[0] ?? { bucket: request.bucket, key: "" });
-    mustBeTogether(everywhere, "the keys of a transaction, a script or a RENAME", keys);
+    const shard = router.shardOf(keys[0]);
+    mustBeTogether(everywhere, "the keys of a transaction, a script, a WATCH or a RENAME", keys);
     if (shard.number !== everywhere.shard.number)
       requireFeature(everywhere.plane.state, "redisPrograms", "scripts, WATCH and RENAME in a home");
     return router.one(shard, PROGRAM, context, request);

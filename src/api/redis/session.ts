@@ -9,6 +9,7 @@ import { errorReply, statusOf, unsupported } from "./refusals.ts";
 import { type Hold, isError, OK, Replies, type Reply, ReplyError, sizeOf } from "./replies.ts";
 import { route, routeProgram } from "./routing.ts";
 import { type Executor, type Queued, Transaction, tooManyKeys } from "./transaction.ts";
+import { WatchedKeys } from "./watched-keys.ts";
 
 // Runs one client's commands in their order. Consecutive writes of a pipeline share one commit, and consecutive reads run together.
 
@@ -18,7 +19,7 @@ const READS_AT_ONCE = 16;
 const BATCH_BYTES = 2 ** 20;
 
 /** The commands that the session runs itself, besides QUIT. */
-export const SESSION_COMMANDS: readonly string[] = ["multi", "exec", "discard", "reset"];
+export const SESSION_COMMANDS: readonly string[] = ["multi", "exec", "discard", "unwatch", "reset"];
 
 export interface SessionParts extends Pick<GatewayParts, "db" | "config" | "env" | "requests"> {
   readonly server: Server;
@@ -44,8 +45,7 @@ export class Session {
   #batch: Plan[] = [];
   #batchBytes = 0;
   #transaction: Transaction | null = null;
-  /** True from a WATCH, which is always refused, until the watch would have ended. */
-  #isWatchRefused = false;
+  #watched = new WatchedKeys();
 
   constructor(parts: SessionParts, client: Client, output: Output) {
     this.#parts = parts;
@@ -53,9 +53,9 @@ export class Session {
     this.#output = output;
   }
 
-  /** The memory of the commands that wait here. */
+  /** The memory of the commands that wait here, and of the watched keys. */
   get bytes(): number {
-    return this.#batchBytes + (this.#transaction?.bytes ?? 0);
+    return this.#batchBytes + (this.#transaction?.bytes ?? 0) + this.#watched.bytes;
   }
 
   /** Takes the next command. If it returns a promise, the caller must wait for it. The command may run only at the next `flush`. */
@@ -66,6 +66,7 @@ export class Session {
       plan = planOf(name, words) ?? programPlanOf(name, words);
       if (plan) this.#client.admit(words, plan);
     } catch (error) {
+      if (name === "watch") this.#watched.isRefused = true;
       return this.#afterBatch(() => Promise.reject(error), plan?.isWrite);
     }
     if (!plan) {
@@ -76,7 +77,7 @@ export class Session {
         });
       return this.#afterBatch(run, /^(?:exec|flushdb)$/.test(name));
     }
-    if ("keys" in plan) return this.#takeProgram(words, plan);
+    if ("keys" in plan) return name === "watch" ? this.#takeWatch(plan) : this.#takeProgram(words, plan);
     const admitted = plan;
     if (this.#transaction) return this.#afterBatch(async () => this.#queue({ kind: "calls", words, plan: admitted }));
     if (this.#batch.length > 0 && !this.#fitsBatch(plan)) return this.flush().then(() => this.#add(admitted, words));
@@ -87,7 +88,24 @@ export class Session {
   #takeProgram(words: Words, plan: ProgramPlan): Promise<void> {
     if (this.#transaction) return this.#afterBatch(async () => this.#queue({ kind: "program", words, plan }));
     const { runProgram, finish } = this.#executor;
-    return this.#afterBatch(async () => finish((await runProgram([plan]))[0] as Outcome), plan.isWrite);
+    return this.#afterBatch(async () => finish((await runProgram([plan], []))?.[0] as Outcome), plan.isWrite);
+  }
+
+  /** WATCH passes through the writer, so the reads after it see every write that the watch doesn't. */
+  #takeWatch(plan: ProgramPlan): Promise<void> {
+    return this.#afterBatch(async () => {
+      if (this.#transaction) fail("Command 'watch' not allowed inside a transaction");
+      try {
+        const { bucket } = this.#client;
+        this.#watched.mustHaveRoom(bucket, plan.keys);
+        const versions = (await this.#executor.runProgram([plan], []))?.[0]?.reply as readonly string[];
+        for (const [at, key] of plan.keys.entries()) this.#watched.add({ bucket, key, version: versions[at] ?? "" });
+        return OK;
+      } catch (error) {
+        this.#watched.isRefused = true;
+        throw error;
+      }
+    });
   }
 
   #add(plan: Plan, words: Words): void {
@@ -109,6 +127,11 @@ export class Session {
 
   get #needsMajority(): boolean {
     return this.#parts.config.settings["redis.set_nx"] === "majority";
+  }
+
+  /** Reads that are balanced by load could reach another holder than the watch, and return an older value. */
+  get #readsAtWriter(): boolean {
+    return this.#watched.bytes > 0 && this.#parts.db.router.everywhere.plane.state?.sharding?.reads === "by-load";
   }
 
   /** Runs the commands that wait, and sends their replies. Never rejects. */
@@ -149,7 +172,8 @@ export class Session {
         heldBytes ||= sizeOf(replies);
         if (at > 0 && !(await this.#output.hold(heldBytes))) return;
         const calls = all.slice(at, at + step);
-        const part = await route(this.#parts.db.router, context, { bucket, calls, isWrite, isAtomic, needsMajority });
+        const request = { bucket, calls, isWrite: isWrite || this.#readsAtWriter, isAtomic, needsMajority };
+        const part = await route(this.#parts.db.router, context, request);
         replies.push(...part);
         [at, step, heldBytes] = [at + part.length, part.length, heldBytes + sizeOf(part)];
       }
@@ -191,7 +215,7 @@ export class Session {
     // If a rate limit refused MULTI, the commands after it would run one by one.
     const isMetered = command !== undefined && !command.isUnmetered;
     if (!command?.isLogin && (isMetered || client.needsLogin)) client.admit(words, null);
-    if (!command) return this.#controlTransaction(name);
+    if (!command) return this.#controlTransaction(name, words);
     if (this.#transaction && !command.inTransaction) fail(`${name.toUpperCase()} can't be in a transaction`);
     command.check?.(words.slice(1), client.caller, client.bucket);
     if (!this.#transaction) return command.run(words.slice(1), client, this.#parts.server, this.#output.hold);
@@ -219,12 +243,12 @@ export class Session {
     const isLogin = name === "auth" || (name === "hello" && words.some((word) => keywordOf(word) === "auth"));
     if (name === "select" || name === "reset") client.database = null;
     if (isLogin || name === "reset") client.isLoginRefused = true;
-    if (name === "watch" || name === "unwatch") this.#isWatchRefused = name === "watch";
     // Before a login, all commands fail anyway, and AUTH must not find itself in a transaction.
     if (name === "multi" && !client.needsLogin) this.#transaction ??= new Transaction();
   }
 
-  #controlTransaction(name: string): Reply {
+  #controlTransaction(name: string, words: Words): Reply {
+    if (name === "unwatch" && this.#transaction) return this.#queue({ kind: "local", words, run: async () => OK });
     if (name === "multi" && this.#transaction) fail("Command 'multi' not allowed inside a transaction");
     if (name === "discard" && !this.#transaction) fail("DISCARD without MULTI");
     if (name === "multi") this.#transaction = new Transaction();
@@ -234,20 +258,18 @@ export class Session {
 
   #endTransaction(): void {
     this.#transaction = null;
-    this.#isWatchRefused = false;
+    this.#watched = new WatchedKeys();
   }
 
   /** EXEC ends the transaction even if it is refused: clients don't send DISCARD after it. */
   async #execute(words: Words): Promise<Reply> {
-    const [transaction, isWatchRefused] = [this.#transaction, this.#isWatchRefused];
+    const [transaction, watched] = [this.#transaction, this.#watched];
     if (transaction) this.#endTransaction();
     if (words.length > 1) throw new ReplyError(`EXECABORT Transaction discarded because of: ${arityProblem("exec")}`);
     this.#client.admit(words, null);
     if (!transaction) fail("EXEC without MULTI");
-    if (isWatchRefused && !transaction.hasFailed)
-      throw new ReplyError("EXECABORT Transaction discarded because its WATCH was refused.");
-    this.#batchBytes = transaction.bytes;
-    return transaction.execute(this.#executor).finally(() => {
+    this.#batchBytes = transaction.bytes + watched.bytes;
+    return transaction.execute(this.#executor, watched).finally(() => {
       this.#batchBytes = 0;
     });
   }
@@ -259,11 +281,12 @@ export class Session {
       await this.#run(plans, { isWrite: true, isAtomic: true }, (reply) => replies.push(reply));
       return replies;
     },
-    runProgram: (plans) =>
+    runProgram: (plans, watched) =>
       routeProgram(this.#parts.db.router, this.#client.newContext(), {
         bucket: this.#client.bucket,
         keys: [...new Set(plans.flatMap(({ keys }) => keys))],
         commands: plans.map(({ words }) => words),
+        watched,
         needsMajority: this.#needsMajority,
       }),
     finish: async ({ reply, deferred }) => {

@@ -37,11 +37,18 @@ const CODEC = jsonCodec<ShardCalls, Reply[]>(
 );
 
 const commands = z.array(z.array(binary).min(1));
-const program = z.object({ bucket: z.string(), keys: z.array(z.string()), commands, needsMajority: z.boolean() });
+const watched = z.array(z.object({ bucket: z.string(), key: z.string(), version: z.string() }));
+const program = z.object({
+  bucket: z.string(),
+  keys: z.array(z.string()),
+  commands,
+  watched,
+  needsMajority: z.boolean(),
+});
 
-const PROGRAM_CODEC = jsonCodec<ProgramRequest, Outcome[]>(
+const PROGRAM_CODEC = jsonCodec<ProgramRequest, Outcome[] | null>(
   { ...asIs<ProgramRequest>(program), encode: (request) => ({ ...request, commands: inBase64(request.commands) }) },
-  { ...asIs<Outcome[]>(z.array(z.object({ reply, deferred: commands }))), encode: inBase64 },
+  { ...asIs<Outcome[] | null>(z.array(z.object({ reply, deferred: commands })).nullable()), encode: inBase64 },
 );
 
 /** A node loads the commands when it first needs them. */
@@ -64,7 +71,7 @@ export async function loadCommands(): Promise<NonNullable<typeof holder>> {
 
 export const READS: ShardOp<ShardCalls, Reply[]> = opOf("redis-reads", "runReads");
 export const WRITES: ShardOp<ShardCalls, Reply[]> = opOf("redis-writes", "runWrites");
-export const PROGRAM: ShardOp<ProgramRequest, Outcome[]> = {
+export const PROGRAM: ShardOp<ProgramRequest, Outcome[] | null> = {
   name: "redis-program",
   isRead: false,
   codec: PROGRAM_CODEC,

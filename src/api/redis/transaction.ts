@@ -1,8 +1,9 @@
 import { MAX_GROUP } from "../../../crdt/index.ts";
 import { fail } from "./arguments.ts";
 import { sizeOfWords, type Words } from "./command-reader.ts";
-import type { Outcome, Plan, ProgramPlan } from "./plans.ts";
-import { type Reply, ReplyError } from "./replies.ts";
+import type { Outcome, Plan, ProgramPlan, Watched } from "./plans.ts";
+import { NULL_ARRAY, type Reply, ReplyError } from "./replies.ts";
+import type { WatchedKeys } from "./watched-keys.ts";
 
 // The commands between MULTI and EXEC.
 
@@ -20,7 +21,8 @@ export type Queued =
 /** How a session runs the commands of a transaction. The first two reject if the commands are not committed. */
 export interface Executor {
   runPlans(plans: readonly Plan[]): Promise<Reply[]>;
-  runProgram(commands: readonly ProgramPlan[]): Promise<Outcome[]>;
+  /** Null if a watched key has changed. */
+  runProgram(commands: readonly ProgramPlan[], watched: readonly Watched[]): Promise<Outcome[] | null>;
   /** Runs the commands that a program has deferred, and returns its reply. */
   finish(outcome: Outcome): Promise<Reply>;
 }
@@ -52,9 +54,11 @@ export class Transaction {
   }
 
   /** The reply to EXEC. */
-  async execute(executor: Executor): Promise<Reply> {
+  async execute(executor: Executor, watched: WatchedKeys): Promise<Reply> {
     if (this.hasFailed) throw new ReplyError("EXECABORT Transaction discarded because of previous errors.");
-    const outcomes = (await this.#commit(executor)).values();
+    if (watched.isRefused) throw new ReplyError("EXECABORT Transaction discarded because its WATCH was refused.");
+    const outcomes = (await this.#commit(executor, watched.all))?.values();
+    if (!outcomes) return NULL_ARRAY;
     const replies: Reply[] = [];
     for (const command of this.#queued)
       replies.push(
@@ -64,15 +68,16 @@ export class Transaction {
   }
 
   /** Holders of earlier releases can't run programs, so a transaction is one only if it has to be. */
-  async #commit(executor: Executor): Promise<Outcome[]> {
+  async #commit(executor: Executor, watched: readonly Watched[]): Promise<Outcome[] | null> {
     const commands = this.#queued.filter((command) => command.kind !== "local");
     const plans = commands.flatMap((command) => (command.kind === "calls" ? [command.plan] : []));
-    if (plans.length === commands.length)
+    if (plans.length === commands.length && watched.length === 0)
       return (await executor.runPlans(plans)).map((reply) => ({ reply, deferred: [] }));
     return executor.runProgram(
       commands.map(({ kind, words, plan }) =>
         kind === "program" ? plan : { words, keys: keysOf(plan), isWrite: plan.isWrite },
       ),
+      watched,
     );
   }
 }

@@ -35,7 +35,7 @@ export function firstExpiry(phases: readonly Phase[], differs: (later: Row) => b
 }
 
 /** @param later has a subset of the values of `now` */
-function isSame(now: Shown | null | undefined, later: Shown | null | undefined): boolean {
+export function isSame(now: Shown | null | undefined, later: Shown | null | undefined): boolean {
   switch (now?.type) {
     case "register":
       return later?.type === now.type && later.contentType === now.contentType && equalBytes(later.bytes, now.bytes);

@@ -3,6 +3,7 @@ import { InputError } from "../../core/kernel/assert.ts";
 import { requireFeature } from "../../core/kernel/features.ts";
 import { type ProgramRows, Unavailable } from "../../replica/api.ts";
 import { countSetupSteps } from "../../runtime/async/counted-work.ts";
+import type { RowKey } from "../../storage/store.ts";
 import { writeLevel } from "../consistency/levels.ts";
 import { isReadable, mustBeReadable } from "../consistency/readiness.ts";
 import { isPlain, meetSession } from "../consistency/session.ts";
@@ -28,14 +29,19 @@ export interface RecordProgram<T> {
   readonly bucket: string;
   /** The keys that are loaded before the first run. */
   readonly keys: readonly string[];
+  /** The key by which the program was routed to this shard. */
+  readonly routedBy: RowKey;
   /** If it throws, nothing is written. It may run more than once, and only the last run counts. */
   run(records: ProgramRecords): T;
 }
 
-export interface ProgramRecords extends Pick<ProgramRows, "nowMs" | "countWrites" | "atomically" | "abort"> {
+export interface ProgramRecords
+  extends Pick<ProgramRows, "nowMs" | "versionOf" | "countWrites" | "atomically" | "abort"> {
   /** Calls `decide` once, and writes its change. Throws what `decide` throws, or the refusal of this update, which has
    *  then written nothing. A failure of the replica, too many writes or a key of another shard abort the program. */
   update(update: Pick<Update, "key" | "ops" | "decide">): void;
+  /** As in `ProgramRows`, for a declared key. It needs the right to read. */
+  watch(key: string): string;
 }
 
 export interface ProgramResult<T> {
@@ -48,14 +54,14 @@ export interface ProgramResult<T> {
 export async function runProgram<T>(
   local: LocalShard,
   context: Context,
-  { bucket, keys: declared, run }: RecordProgram<T>,
+  { bucket, keys: declared, routedBy, run }: RecordProgram<T>,
 ): Promise<ProgramResult<T>> {
   requireFeature(local.plane.state, "atomicBatches", "atomic batches");
   const keys = new Set(declared);
   if (!isReadable(local)) await mustBeReadable(local);
   for (let runs = 0; runs < RUNS_MAX; runs++) {
     if (!isPlain(local, context, bucket)) await meetReadLevel(local, context, bucket, keys);
-    const scope: Scope = { local, context, bucket, keys, missing: new Set() };
+    const scope: Scope = { local, context, bucket, keys, routedBy, missing: new Set() };
     let value: T;
     const runOnce = (rows: ProgramRows): void => {
       value = run(recordsOf(scope, rows));
@@ -85,6 +91,7 @@ interface Scope {
   readonly context: Context;
   readonly bucket: string;
   readonly keys: ReadonlySet<string>;
+  readonly routedBy: RowKey;
   /** Keys that the run has used, and that were not loaded. If there are any, the run is discarded. */
   readonly missing: Set<string>;
   /** Set by the first write. */
@@ -92,7 +99,7 @@ interface Scope {
 }
 
 function recordsOf(scope: Scope, rows: ProgramRows): ProgramRecords {
-  const { nowMs, countWrites, atomically, abort } = rows;
+  const { nowMs, versionOf, countWrites, atomically, abort } = rows;
   const update: ProgramRecords["update"] = (step) => {
     try {
       applyUpdate(scope, rows, step);
@@ -101,7 +108,11 @@ function recordsOf(scope: Scope, rows: ProgramRows): ProgramRecords {
       throw error instanceof Unavailable ? abort(error) : error;
     }
   };
-  return { nowMs, countWrites, atomically, abort, update };
+  const watch = (key: string): string => {
+    scope.context.caller.mustRecord("read", scope.bucket, key);
+    return rows.watch({ bucket: scope.bucket, key });
+  };
+  return { nowMs, versionOf, countWrites, atomically, abort, update, watch };
 }
 
 function applyUpdate(scope: Scope, rows: ProgramRows, update: Parameters<ProgramRecords["update"]>[0]): void {
@@ -120,12 +131,9 @@ function applyUpdate(scope: Scope, rows: ProgramRows, update: Parameters<Program
   rows.write(withoutFiles(local, { ...request, ...writeOf(local, current.row, change) }));
 }
 
-function noteMissing({ local, bucket, keys, missing }: Scope, rows: ProgramRows, key: string): void {
-  // A program without keys runs in the shard of the empty key.
-  const [first = ""] = keys;
+function noteMissing({ local, bucket, keys, routedBy, missing }: Scope, rows: ProgramRows, key: string): void {
   try {
-    const pair = [first, key].map((name) => ({ bucket, key: name }));
-    mustBeTogether(local, "the keys of a script", pair);
+    mustBeTogether(local, "the keys of a script", [routedBy, { bucket, key }]);
     if (!missing.has(key) && keys.size + missing.size >= KEYS_MAX)
       throw new InputError("too-many-items", `a script uses at most ${KEYS_MAX} keys`);
   } catch (error) {

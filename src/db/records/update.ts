@@ -44,7 +44,7 @@ export interface Change {
 
 export interface Update {
   readonly key: string;
-  /** The operations that the update usually writes, by which limits are checked. Null if it only reads. */
+  /** The operations that the update usually writes, by which sizes are checked. The caller limits their number. Null if it only reads. */
   readonly ops: readonly Op[] | null;
   /** True if the response shows the record's value. The bucket's read level then applies, too. */
   readonly isRead: boolean;
@@ -139,7 +139,15 @@ export function requestOf(
   { key, ops }: Pick<Update, "key" | "ops">,
 ): ClientWrite {
   caller.mustRecord(ops ? "write" : "read", bucket, key);
-  const request = { bucket, key, ops: ops ?? [], seen: "blind", author: caller.name, requestId } as const;
+  const request = {
+    bucket,
+    key,
+    ops: ops ?? [],
+    seen: "blind",
+    author: caller.name,
+    requestId,
+    hasOwnOpsLimit: true,
+  } as const;
   const judge = ops && judgeOf(local, caller, request);
   return judge ? { ...request, judge } : request;
 }

@@ -63,12 +63,12 @@ export interface EscrowTransfersOptions extends ShareExchangeOptions {
 const HAS_SHARES_SETTING = "counters.shared";
 
 /** Aborts a program until this node has asked other nodes for their shares. */
-class Shortage extends Error {
+class Shortage extends Unavailable {
   readonly counter: Counter;
   readonly refusal: OutOfBounds;
 
   constructor(counter: Counter, refusal: OutOfBounds) {
-    super(refusal.message);
+    super("catching-up", STILL_FETCHING);
     this.counter = counter;
     this.refusal = refusal;
   }

@@ -13,7 +13,7 @@ const BUCKET = /^[a-z0-9._-]{1,64}$/;
 /** Refuses bad requests before a write is planned. A merge never refuses (I3). */
 export function checkRequest(request: ClientWrite, limits: Limits): void {
   checkKey(request.bucket, request.key, limits);
-  if (request.ops.length > limits.opsPerRequest)
+  if (request.ops.length > limits.opsPerRequest && !request.hasOwnOpsLimit)
     throw new InputError(
       "too-many-ops",
       `a request has ${request.ops.length} ops; the limit is ${limits.opsPerRequest} (limits.ops_per_request)`,

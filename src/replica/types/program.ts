@@ -19,6 +19,10 @@ export interface ProgramRows {
   read(key: RowKey): Omit<CurrentRecord, "receipts">;
   /** If it throws the write's refusal, nothing has changed, and the program may continue. */
   write(request: ClientWrite): void;
+  /** Returns the version of the record as it was before the program, and makes the replica note its next change. */
+  watch(key: RowKey): string;
+  /** What `watch` has returned, unless the record has changed since. The key need not be among the program's keys. */
+  versionOf(key: RowKey): string | undefined;
   /** How many writes the program has made. */
   countWrites(): number;
   /** Undoes the writes of `part` if it throws. */

@@ -67,6 +67,8 @@ export interface ClientWrite extends IdempotentWrite, Authorship {
   /** The paths of the bounded counters that earlier writes of the same atomic batch create in this record. */
   readonly newStocks?: readonly (readonly string[])[];
   readonly requestId?: string;
+  /** The protocol has its own limit on the number of operations, so `limits.ops_per_request` doesn't apply. */
+  readonly hasOwnOpsLimit?: true;
   /** The write resolves a conflict, so it is accepted even if disk space is low. */
   readonly settles?: boolean;
   /** Checks the row inside the transaction, before anything is planned. It throws InputError to refuse the write

@@ -30,6 +30,7 @@ import { CommittedRowCache } from "./row-cache.ts";
 import { RunActor } from "./run-actor.ts";
 import type { Edit, TransactionContext, WorkingRow } from "./transaction.ts";
 import { Transaction } from "./transaction.ts";
+import { Watches } from "./watches.ts";
 
 // The single-writer commit pipeline, through which every local and remote change passes.
 
@@ -73,6 +74,7 @@ export class Pipeline {
   readonly tail: LogTail;
   readonly planner: Planner;
   readonly runs: OwnActors;
+  readonly watches: Watches;
   /** Null unless this node sends traces. */
   readonly traces: Traces | null;
   readonly packer: VectorPacker;
@@ -100,6 +102,7 @@ export class Pipeline {
     this.runs = new OwnActors(options.node, options.partitions, settings);
     this.#actor = new RunActor(options.env, options.node, settings, (run) => this.runs.made(run));
     this.#journalSeq = options.saved.lastJournalSeq;
+    this.watches = new Watches(options);
     this.planner = new Planner(options, this);
     this.#loop = new GroupCommit({
       begin: (under) => this.#begin(under),
@@ -253,7 +256,12 @@ export class Pipeline {
   /** An empty batch, on top of `under`, whose commit is in flight. */
   #begin(under: Transaction | null): Transaction {
     const { lastPos, hlc } = under ?? { lastPos: this.tail.lastPos, hlc: this.#hlc };
-    return new Transaction(this.#options, this.#options.env.clock.wallMs(), { lastPos, hlc, under });
+    return new Transaction(this.#options, this.#options.env.clock.wallMs(), {
+      lastPos,
+      hlc,
+      under,
+      watches: this.watches,
+    });
   }
 
   /** Reads rows into a batch: as the batch below left them, else from the cache, else from the store. A damaged row

@@ -45,6 +45,7 @@ import { type ProgramTrial, tryProgram } from "./program-trial.ts";
 import { dropIfStopped, dropStoppedEarly, EntryFailed, quarantine } from "./quarantine.ts";
 import { ReceiptReader } from "./receipt-reader.ts";
 import type { Transaction, WorkingRow } from "./transaction.ts";
+import type { Watches } from "./watches.ts";
 
 // The planning stage of the write pipeline: it prefetches rows, and applies jobs to them in memory.
 
@@ -69,6 +70,7 @@ export interface PlannedRows {
   /** The actor under which this node writes now. */
   readonly actor: ActorId;
   readonly runs: OwnActors;
+  readonly watches: Watches;
   readonly traces: Traces | null;
   beginRunAfter(startMs: number): void;
   place(key: RowKey): KeyLocation;
@@ -295,7 +297,7 @@ export class Planner {
     const start = stepsCounted();
     let tried: ProgramTrial;
     try {
-      tried = tryProgram(batch, program, nowMs, (trial, request) => {
+      tried = tryProgram(batch, this.#rows.watches, program, nowMs, (trial, request) => {
         this.#renewEndedRun(trial, request);
         this.#writeOne(trial, request, nowMs, budgetRefusal(stepsCounted() - start, true));
       });

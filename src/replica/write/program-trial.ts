@@ -6,9 +6,13 @@ import type { ClientWrite } from "../types/records.ts";
 import { mustFitGroup } from "./atomic-writes.ts";
 import { mustBeWritable } from "./local-write.ts";
 import type { Transaction } from "./transaction.ts";
+import type { Watches } from "./watches.ts";
 
 // Runs a program on copies of its rows, and records its writes. The planner then repeats these writes as one atomic
 // group. So the program itself runs once and needs no lock, and other nodes receive only ordinary entries.
+
+/** The most values that a program adds. Each becomes several objects, which all live until the commit. */
+const VALUES_MAX = 140_000;
 
 export interface ProgramTrial {
   readonly trial: Transaction;
@@ -18,6 +22,7 @@ export interface ProgramTrial {
 /** Leaves the batch unchanged. Throws what has ended the program. */
 export function tryProgram(
   batch: Transaction,
+  watches: Watches,
   program: Program,
   nowMs: number,
   writeOne: (trial: Transaction, request: ClientWrite) => void,
@@ -50,6 +55,7 @@ export function tryProgram(
     try {
       writeOne(trial, request);
       mustFitGroup(trial);
+      mustFitMemory(trial);
     } catch (error) {
       isChanging = false;
       throw error instanceof InputError && trial.log.length === entries ? error : abort(error);
@@ -81,12 +87,30 @@ export function tryProgram(
     }
   }
 
+  function watch(key: RowKey): string {
+    read(key);
+    return watches.watch(batch.rowOf(rowId(key)), nowMs);
+  }
+
+  const versionOf = (key: RowKey): string | undefined => watches.versionOf(key, nowMs);
   try {
-    program.run({ nowMs, read, write, countWrites: () => writes.length, atomically, abort });
+    program.run({ nowMs, read, write, watch, versionOf, countWrites: () => writes.length, atomically, abort });
   } catch (error) {
     abort(error);
   }
   if (failure) throw failure.error;
   if (isChanging) throw new InternalError("a program has continued after an interrupted write");
   return { trial, writes };
+}
+
+/** The size of a request doesn't limit what its program writes. The limits leave room for the largest transaction. */
+function mustFitMemory({ log, context }: Transaction): void {
+  const bytesMax = 2 * context.limits.bodyBytes;
+  let [bytes, values] = [0, 0];
+  for (const { body, first, last } of log) [bytes, values] = [bytes + body.length, values + last - first + 1];
+  if (bytes > bytesMax || values > VALUES_MAX)
+    throw new InputError(
+      "too-many-items",
+      `a script or a transaction writes at most ${VALUES_MAX} values, and ${bytesMax} bytes (twice limits.body_bytes)`,
+    );
 }

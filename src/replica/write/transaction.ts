@@ -41,6 +41,7 @@ import type { KeyLocation } from "../rows/row-ids.ts";
 import type { ClientWrite } from "../types/records.ts";
 import type { ReplicaSet } from "../types/replica-set.ts";
 import { ConflictTracker } from "./conflict-tracker.ts";
+import type { Watches } from "./watches.ts";
 
 // The write set of a transaction, isolated from readers until it is durable (invariant I1 in docs/internals/design.md).
 // One transaction commits one batch of writes.
@@ -108,6 +109,8 @@ export interface TransactionStart {
   /** The batch in flight on top of which this one is planned, if any. This batch may be committed only after
    *  `under`. */
   readonly under: Transaction | null;
+  /** Learns of each change. A trial has none. */
+  readonly watches?: Watches;
 }
 
 /** The changes of one transaction while it is planned: rows, vectors and log entries, on copies. Nothing is visible
@@ -134,6 +137,7 @@ export class Transaction {
   #groups: ReadonlyMap<number, Group> | null = null;
   hlc: Hlc;
   #under: Transaction | null;
+  readonly #watches: Watches | undefined;
 
   constructor(context: TransactionContext, wallMs: number, start: TransactionStart) {
     this.context = context;
@@ -141,6 +145,7 @@ export class Transaction {
     this.#pos = start.lastPos;
     this.hlc = start.hlc;
     this.#under = start.under;
+    this.#watches = start.watches;
     this.receipts = new Receipts(start.under?.receipts ?? null);
     const { sha256, owners, maxDriftMs } = context;
     this.conflicts = new ConflictTracker(sha256, (node) => owners.regions.get(node), wallMs, maxDriftMs);
@@ -299,8 +304,10 @@ export class Transaction {
     const digestChange = digestDelta(before.digest, after.digest);
     const same = before.inventory === before.digest && after.inventory === after.digest;
     const inventoryChange = same ? digestChange : digestDelta(before.inventory, after.inventory);
+    const old = working.row;
     working.row = closeRow(row);
     working.digests = after;
+    this.#watches?.noteChange(working, old, entry);
     return { digestChange, inventoryChange };
   }
 

@@ -123,6 +123,15 @@ it.each(["everywhere", "in a home"])("rules on keys, verbs and fields apply to a
         ...["HSET item/a price 1", "HINCRBY item/a price -4", "HDEL item/a price", "SET item/a text"].map(
           (command) => [command, /^-ERR forbidden-field/] as const,
         ),
+        ...[
+          "RENAME secret own/b",
+          "RENAME open/a own/b",
+          "RENAME log/1 own/b",
+          "RENAME own/a open/b",
+          "WATCH secret",
+        ].map((command) => [command, /^-NOPERM /] as const),
+        ["MULTI; INCR own/a; EXEC", /^-EXECABORT .*WATCH/],
+        ["WATCH open/a; MULTI; EXISTS own/b; EXEC", [0]],
         ["MULTI; INCR own/a; GET secret; EXEC", /^-EXECABORT /],
         ["MULTI; INCR own/a; DEL log/1; EXEC", /^-NOPERM /],
         ["MULTI; INCR own/a; GET open/a; HGET item/a price; EXEC", [2, "1", "5"]],

@@ -95,7 +95,9 @@ it("below feature level 5, only buckets without a home are served", () => {
       await expectReplies(await connect(c, "eu1"), [
         ["SET n 5 EX 9; INCR n", 6],
         ["SET n 1; GET n", "1"],
+        ["WATCH n; MULTI; RENAME n m; EXEC", ["+OK"]],
         ["SELECT 1; SET n 1", /^-ERR level-not-final/],
+        ["RENAME n m", /^-ERR level-not-final: .*level 6/],
       ]);
     },
     { nodes: nodesIn({ eu: 1 }) },

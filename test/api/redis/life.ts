@@ -11,7 +11,7 @@ import type { Value } from "./resp.ts";
 // Redis clients at whole nodes, through network partitions, crashes, stalls, full disks and clocks that differ.
 
 const STEPS = 40;
-const COMMANDS = "incr incr multi member member field contest contest".split(" ");
+const COMMANDS = "incr incr multi watch member member field contest contest".split(" ");
 const FAULTS = "cut one-way one-way heal heal crash stall full clock".split(" ");
 const REPLY_MS = 30_000;
 const LOCK_SECONDS = 3_600;
@@ -33,6 +33,8 @@ class Life {
   /** The nth increment adds 4^n, so each digit of the sum says how often one increment counted. */
   readonly #increments: Outcome[] = [];
   readonly #transactions: Outcome[] = [];
+  /** The numbers of the transactions that have a WATCH and a RENAME. */
+  readonly #renamed: number[] = [];
   /** For each member of the set and field of the hash, the outcomes of its addition and of its later removal at the same node. */
   readonly #parts: { readonly name: string; readonly added: Outcome; readonly removed: Outcome }[] = [];
   /** For each contested key, each node's reply to SET NX. */
@@ -58,6 +60,8 @@ class Life {
     await c.startAll();
     await c.converged(120_000);
     await settled(c);
+    // A node outside the home may still be waiting to dial its holders again.
+    await c.kernel.sleep(8_000);
     await this.#judge();
     const outcomes = [...this.#increments, ...this.#transactions, ...this.#parts.map(({ added }) => added)];
     const replies = this.#contests.flatMap((contest) => [...contest.values()]);
@@ -115,12 +119,19 @@ class Life {
         replies.set(name, await this.#send(name, `SET ${key} ${name} NX EX ${LOCK_SECONDS}`));
       };
       await Promise.all(this.#c.names.map(contend));
-    } else if (kind === "incr" || kind === "multi") {
+    } else if (["incr", "multi", "watch"].includes(kind)) {
       const outcomes = kind === "incr" ? this.#increments : this.#transactions;
       const at = outcomes.push("unknown") - 1;
       const by = 4n ** BigInt(at);
       const commands = ["MULTI", `INCRBY t:a ${by}`, `HINCRBY t:b n ${by}`, "EXEC"];
-      outcomes[at] = outcomeOf(await this.#send(node, ...(kind === "incr" ? [`INCRBY hits ${by}`] : commands)));
+      if (kind === "watch") {
+        // The key t:AT shows whether the RENAME was applied together with the increments.
+        commands.splice(-1, 0, `SET t:new${at} v`, `RENAME t:new${at} t:${at}`);
+        commands.unshift("WATCH t:a");
+        this.#renamed.push(at);
+      }
+      const reply = await this.#send(node, ...(kind === "incr" ? [`INCRBY hits ${by}`] : commands));
+      outcomes[at] = reply === null || String(reply).startsWith("-EXECABORT") ? "refused" : outcomeOf(reply);
     } else {
       const name = `${kind}${step}`;
       const [add, remove] =
@@ -142,6 +153,14 @@ class Life {
     mustCount("INCRBY", hits, this.#increments);
     mustCount("MULTI", first, this.#transactions);
     assert(first === second, `a transaction was applied in part: ${first} and ${second}`);
+    for (const at of this.#renamed) {
+      const names = await this.#send(this.#c.names[0] as string, `MGET t:new${at} t:${at}`);
+      const expected = [null, (BigInt(String(first)) >> BigInt(2 * at)) % 4n === 1n ? "v" : null];
+      assert(
+        JSON.stringify(names) === JSON.stringify(expected),
+        `RENAME number ${at} has left ${JSON.stringify(names)}`,
+      );
+    }
     const present = new Set([members, fields].flat());
     for (const { name, added, removed } of this.#parts) {
       if (added === "refused" || removed === "done") assert(!present.has(name), `${name} should be absent`);

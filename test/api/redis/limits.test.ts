@@ -1,7 +1,8 @@
 import { describe, expect, it } from "vitest";
 import { CommandReader } from "../../../src/api/redis/command-reader.ts";
+import type { Scope } from "../../../src/api/redis/database-commands.ts";
 import { globOf } from "../../../src/api/redis/glob.ts";
-import { Keyspace, type Scope } from "../../../src/api/redis/keyspace.ts";
+import { Keyspace } from "../../../src/api/redis/keyspace.ts";
 import { seededRng } from "../../../src/core/kernel/rng.ts";
 import type { Config } from "../../../src/runtime/config/types.ts";
 import { settingsOf } from "../../runtime/config/settings-of.ts";
@@ -109,7 +110,8 @@ it("a command is served at each limit, and refused above it", () =>
       [10_000, (n) => ["EXISTS", ...times(n, "k")], /at most 10000 keys/],
       [10_000, (n) => ["HMGET", "hash", ...numbers(n)], /at most 10000 arguments/],
       [10_000, (n) => ["SADD", "set", ...numbers(n)], /at most 10000 arguments/],
-      [1_000, (n) => ["HSET", "hash", ...numbers(2 * n)], /too-many-ops/],
+      [10_000, (n) => ["HSET", "hash", ...numbers(2 * n)], /at most 20000 arguments/],
+      [10_000, (n) => ["HDEL", "hash", ...numbers(n)], /at most 10000 arguments/],
       [256, (n) => ["MSET", ...numbers(2 * n)], /at most 256 commands or keys/],
       [256, (n) => ["KEYS", "*".repeat(n)], /at most 256 bytes from its first wildcard/],
       [4_096, (n) => ["HSCAN", "hash", "0", "MATCH", "x".repeat(n)], /a pattern has at most 4096 bytes/],

@@ -81,11 +81,11 @@ it("a transaction writes nothing after a refused MULTI or WATCH", () =>
     async (c) =>
       expectReplies(await connect(c, "eu"), [
         ["MULTI now; INCR n; EXEC", /^-EXECABORT /],
-        ["WATCH n; GET n; MULTI; INCR n; EXEC", /^-EXECABORT .*WATCH/],
+        ["WATCH \xff; GET n; MULTI; INCR n; EXEC", /^-EXECABORT .*WATCH/],
         ["MULTI; INCR n; EXEC", [1]],
-        ["WATCH n; UNWATCH; MULTI; INCR n; EXEC", [2]],
-        ["WATCH n; MULTI; DISCARD; MULTI; INCR n; EXEC", [3]],
-        ["WATCH n; RESET; MULTI; INCR n; EXEC", [4]],
+        ["WATCH \xff; UNWATCH; MULTI; INCR n; EXEC", [2]],
+        ["WATCH \xff; MULTI; DISCARD; MULTI; INCR n; EXEC", [3]],
+        ["WATCH \xff; RESET; MULTI; INCR n; EXEC", [4]],
       ]),
     {},
     ONE_NODE,

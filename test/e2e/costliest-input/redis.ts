@@ -20,6 +20,7 @@ export const COMMANDS: Readonly<Record<string, readonly string[]>> = {
   setex: ["text LONG v"],
   psetex: ["text 1 LONG"],
   getex: ["text ex LONG"],
+  getdel: ["LONG"],
   incr: ["LONG"],
   decr: ["LONG"],
   incrby: ["number LONG"],
@@ -29,6 +30,8 @@ export const COMMANDS: Readonly<Record<string, readonly string[]>> = {
   touch: ["KEYS"],
   del: ["KEYS"],
   unlink: ["LONG"],
+  rename: ["text LONG"],
+  renamenx: ["LONG text"],
   mget: ["KEYS"],
   mset: ["PAIRS"],
   expire: ["text 1 MEMBERS"],
@@ -78,6 +81,8 @@ export const COMMANDS: Readonly<Record<string, readonly string[]>> = {
   flushdb: ["LONG"],
   multi: ["LONG"],
   exec: ["LONG"],
+  watch: ["FIELDS", "KEYS"],
+  unwatch: ["LONG"],
   discard: ["LONG"],
   reset: ["LONG"],
 };
@@ -147,6 +152,23 @@ export const REDIS_ROWS: readonly ProtocolRow[] = [
   input("MULTI with as many members as it takes", ANSWERED, () => transaction("sadd", "most", names(512, 100))),
   input("MULTI with as many fields as it takes", ANSWERED, () =>
     transaction("hset", "all", withValues(names(256, 200))),
+  ),
+  input("as many fields as a command takes", ANSWERED, () =>
+    [
+      command("hset", "widest", ...withValues(names(10_000, 300))),
+      command("rename", "widest", "renamed"),
+      command("hdel", "renamed", ...names(10_000, 300)),
+    ].join(""),
+  ),
+  input(
+    "MULTI that renames many members",
+    /too-many-items/,
+    () => `${command("sadd", "a", ...names(10_000))}MULTI\n${"RENAME a b\nRENAME b a\n".repeat(64)}EXEC\n`,
+  ),
+  input(
+    "MULTI that renames a large value",
+    /too-many-items/,
+    () => `${command("set", "a", "v".repeat(MIB))}MULTI\n${"RENAME a b\nRENAME b a\n".repeat(64)}EXEC\n`,
   ),
   input("MULTI with large values", ANSWERED, () => transaction("set", "large", ["v".repeat(63 * KIB)])),
   input("MULTI with many commands", /at most 256/, () => `MULTI\n${"GET k\n".repeat(10_000)}EXEC\n`),

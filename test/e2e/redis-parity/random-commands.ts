@@ -77,13 +77,15 @@ const WRITES: Readonly<Record<string, string>> = {
   expireat: "KEY TIME CONDITION? CONDITION?",
   pexpireat: "KEY TIME_MS CONDITION? CONDITION?",
   persist: "KEY",
+  getdel: "STRING",
+  ...each("rename renamenx", "KEY KEY"),
   ...each("hset hmset", "HASH FIELD,VALUE+"),
   hsetnx: "HASH FIELD VALUE",
   hdel: "HASH FIELD+",
   hincrby: "HASH FIELD INTEGER",
   ...each("sadd srem", "SET VALUE+"),
 };
-const IN_TRANSACTION = { ...READS, ...WRITES, ping: "VALUE?", echo: "VALUE", time: "" };
+const IN_TRANSACTION = { ...READS, ...WRITES, ping: "VALUE?", echo: "VALUE", time: "", unwatch: "" };
 const OTHERS: Readonly<Record<string, string>> = {
   ...each("dbsize time exec discard", ""),
   keys: "PATTERN",
@@ -184,9 +186,38 @@ export class RandomCommands {
     if (kind < 750) return several(OTHERS, 8);
     if (kind < 760) return [this.#spoiled(["flushdb", ...this.#pick([[], ["ASYNC"], ["sync"]])])];
     if (kind < 770) return [["multi"], ...several(WRITES, 2), ["reset"], ["select", this.#pick(this.#databases)]];
-    const mistake = this.#rng.below(10) > 0 ? [] : [this.#pick([["multi"], ["nonsense"], ["discard", "x"]])];
+    const mistake =
+      this.#rng.below(10) > 0 ? [] : [this.#pick([["multi"], ["watch", "k"], ["nonsense"], ["discard", "x"]])];
     const end = this.#rng.below(10) > 0 ? [["exec"]] : this.#pick([[["discard"]], [["exec", "x"], ["exec"]]]);
-    return [["multi"], ...several(IN_TRANSACTION, 6), ...mistake, ...several(IN_TRANSACTION, 2), ...end];
+    const watch = this.#rng.below(2) === 0 ? [] : this.#watch();
+    return [...watch, ["multi"], ...several(IN_TRANSACTION, 6), ...mistake, ...several(IN_TRANSACTION, 2), ...end];
+  }
+
+  /** No WATCH is refused, because that fails the transaction on purpose. */
+  #watch(): Command[] {
+    const [key, other] = [this.key(), this.key()];
+    const between = this.#pick([
+      [],
+      [["get", key]],
+      [["del", key]],
+      [["getdel", key]],
+      [["persist", key]],
+      [["setnx", key, "v"]],
+      [["incr", key]],
+      [["hset", key, "f", "v"]],
+      [["rename", key, this.key()]],
+      [["renamenx", this.key(), other]],
+      [
+        ["set", key, "v"],
+        ["del", key],
+      ],
+      [["set", key, "v"], ["unwatch"]],
+      [
+        ["select", this.#pick(this.#databases)],
+        ["set", key, "v"],
+      ],
+    ]);
+    return [["watch", key, other], ...between];
   }
 
   #command(templates: typeof READS): Command {

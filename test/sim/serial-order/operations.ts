@@ -132,7 +132,8 @@ function overHttp(write: HttpWrite, hasContext: boolean): Operation {
 // ---- Redis
 
 interface Command {
-  /** `K` stands for the key. `@2s` and `@2ms` stand for the time in two hours, in seconds and in milliseconds. */
+  /** Commands with `; ` between them, which are sent in this order. `K` stands for the key, and `K2` for another.
+   *  `@2s` and `@2ms` stand for the time in two hours, in seconds and in milliseconds. */
   readonly line: string;
   readonly kinds: readonly Kind[];
   readonly isVariant?: boolean;
@@ -146,7 +147,7 @@ const main = (line: string, kinds: readonly Kind[]): Command => ({ line, kinds }
 const other = (line: string, kinds: readonly Kind[]): Command => ({ line, kinds, isVariant: true });
 const conditional = (line: string, kinds: readonly Kind[]): Command => ({ ...other(line, kinds), isConditional: true });
 
-/** By the names in `KEY_COMMANDS`. A command on several keys, such as `MSET`, runs one of these for each key. */
+/** By the names in `KEY_COMMANDS` and `PROGRAM_COMMANDS`. A command on several keys, such as `MSET`, runs one of these for each key. */
 export const REDIS_COMMANDS: Readonly<Record<string, readonly [Command, ...Command[]]>> = {
   set: [
     main("SET K a", ["register", "number"]),
@@ -163,11 +164,17 @@ export const REDIS_COMMANDS: Readonly<Record<string, readonly [Command, ...Comma
   setex: [main("SETEX K 7200 b", ["register"])],
   psetex: [other("PSETEX K 7200000 200", ["counter", "number"])],
   getex: [other("GETEX K EX 3600", STRINGS), other("GETEX K PERSIST", ["register"])],
+  getdel: [other("GETDEL K", STRINGS)],
+  rename: [
+    other("RENAME K K2", [...STRINGS, "set", "map"]),
+    other("SET K2 9 EX 7200; RENAME K2 K", ["counter", "number"]),
+  ],
+  renamenx: [conditional("SET K2 e; RENAMENX K2 K", ["register"])],
   incr: [main("INCR K", NUMBERS)],
   decr: [other("DECR K", NUMBERS)],
   incrby: [other("INCRBY K 10", ["number"])],
   decrby: [other("DECRBY K 20", ["counter"])],
-  del: [main("DEL K", ANY), other("UNLINK K", ["number"])],
+  del: [main("DEL K", ANY), other("UNLINK K", ["number"]), other("WATCH K; MULTI; DEL K; EXEC", ["map"])],
   expire: [
     main("EXPIRE K 3600", ANY),
     other("EXPIRE K 32400", ["number"]),
@@ -203,7 +210,10 @@ function overRedis({ line, kinds, isVariant = false, isConditional = false }: Co
       async () => {
         const timeOf = (_: string, hours: string, unit: string): string =>
           String(Math.round((wallMs(cluster) + Number(hours) * HOUR_MS) / (unit === "s" ? 1_000 : 1)));
-        const reply = await redis.send(line.replace(" K", ` ${key}`).replace(/@(\d+)(m?s)/, timeOf));
+        const commands = line
+          .replace(/ K(2?)\b/g, (_, second) => ` ${key}${second && "-2"}`)
+          .replace(/@(\d+)(m?s)/, timeOf);
+        const reply = (await redis.pipeline(...commands.split("; "))).at(-1);
         return /^-[A-Z]/.test(String(reply)) ? String(reply) : null;
       },
   };

@@ -1,5 +1,6 @@
 import { beforeAll, expect, it } from "vitest";
 import { KEY_COMMANDS } from "../../../src/api/redis/key-commands/table.ts";
+import { PROGRAM_COMMANDS } from "../../../src/api/redis/programs/table.ts";
 import { seededRng } from "../../../src/core/kernel/rng.ts";
 import { IS_FULL_RUN, seedsFor } from "../../seed.ts";
 import { pick } from "../workload.ts";
@@ -22,7 +23,7 @@ beforeAll(async () => {
 });
 
 it("each Redis command that writes has an example", () => {
-  const writing = [...KEY_COMMANDS].filter(([, { isWrite }]) => isWrite).map(([name]) => name);
+  const writing = [...KEY_COMMANDS, ...PROGRAM_COMMANDS].filter(([, { isWrite }]) => isWrite).map(([name]) => name);
   expect(Object.keys(REDIS_COMMANDS).sort()).toEqual(writing.sort());
 });
 

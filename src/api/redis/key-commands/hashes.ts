@@ -37,7 +37,7 @@ export const HASH_COMMANDS: KeyCommands = {
     return {
       ops: fields.map((field) => removal(field)),
       decide(record) {
-        const found = fields.filter((field) => valueAt(record, field) !== null);
+        const found = foundAmong(record, fields);
         const ops = found.flatMap((field) => [removal(field), ...counterRemoval(record, field)]);
         return found.length === 0 ? { reply: 0 } : { reply: found.length, change: { ops } };
       },
@@ -71,6 +71,12 @@ function valueAt(record: RecordState, field: string): string | null {
 function scalarAt(record: RecordState, field: string): Scalar | null {
   if (!exists(record, "hash")) return null;
   return fieldValueOf(cellsAt(record, field), cellsAt(record, COUNT_PREFIX + field), record.policy);
+}
+
+/** Those of the fields that the hash has. Throws WRONGTYPE. */
+function foundAmong(record: RecordState, fields: readonly string[]): string[] {
+  if (!exists(record, "hash")) return [];
+  return fields.filter((field) => cellsAt(record, field).length + cellsAt(record, COUNT_PREFIX + field).length > 0);
 }
 
 /** A short command can ask for a large value many times. */
@@ -125,7 +131,7 @@ function setFields(pairs: Words, command: string, replyOf: (added: number) => Re
   return {
     ops: [...assignments.values()],
     decide(record) {
-      const added = [...assignments.keys()].filter((field) => valueAt(record, field) === null).length;
+      const added = assignments.size - foundAmong(record, [...assignments.keys()]).length;
       const ops = [...assignments].flatMap(([field, assign]) => {
         const isRegisterOrAbsent = cellsAt(record, field).every((cell) => isRegister(cell) && cell.path.length === 1);
         return [...(isRegisterOrAbsent ? [] : [removal(field)]), ...counterRemoval(record, field), assign];

@@ -42,6 +42,14 @@ export const STRING_COMMANDS: KeyCommands = {
   setex: writing(4, ([ttl = "", value = ""], name) => set(value, optionsOf(["ex", ttl], SET_OPTIONS, name))),
   psetex: writing(4, ([ttl = "", value = ""], name) => set(value, optionsOf(["px", ttl], SET_OPTIONS, name))),
   getex: writing(-2, (options, name) => getAndExpire(optionsOf(options, GETEX_OPTIONS, name))),
+  getdel: writing(2, () => ({
+    ops: [removal()],
+    showsValue: true,
+    decide(record) {
+      const reply = stringOf(record);
+      return reply === null ? { reply } : { reply, change: { ops: [removal()] } };
+    },
+  })),
   incr: writing(2, () => add(1n)),
   decr: writing(2, () => add(-1n)),
   incrby: writing(3, ([by = ""]) => add(integerOf(by))),

@@ -11,7 +11,7 @@ import { fail, keywordOf } from "../arguments.ts";
 import type { Words } from "../command-reader.ts";
 import { CONNECTION_COMMANDS, INERT_COMMANDS } from "../connection-commands.ts";
 import { stepOf } from "../key-commands/table.ts";
-import { type Call, checkArity, type Outcome, type ProgramRequest, planOf } from "../plans.ts";
+import { type Call, checkArity, type Outcome, type ProgramRequest, placesOf, planOf } from "../plans.ts";
 import { errorReply, unsupported } from "../refusals.ts";
 import { REPLY_BYTES_MAX, type Reply, ReplyError, sizeOf } from "../replies.ts";
 import type { Program } from "./command.ts";
@@ -19,21 +19,27 @@ import { PROGRAM_COMMANDS } from "./table.ts";
 
 // Runs commands as one program at a replica of their shard. Their writes are one atomic batch.
 
-/** Rejects if nothing was written because this replica is unavailable, or because a command was refused. */
-export async function runCommands(local: LocalShard, context: Context, request: ProgramRequest): Promise<Outcome[]> {
-  const { bucket, keys, commands } = request;
+/** Null if a watched key has changed. Rejects if nothing was written because this replica is unavailable, or because a command was refused. */
+export async function runCommands(
+  local: LocalShard,
+  context: Context,
+  request: ProgramRequest,
+): Promise<Outcome[] | null> {
+  const { bucket, keys, commands, watched } = request;
   for (const [name = ""] of commands) {
     const preparing = PROGRAM_COMMANDS.get(keywordOf(name))?.prepare?.(local);
     if (preparing) await preparing;
   }
-  const run = (records: ProgramRecords): (Outcome & { readonly hasWritten: boolean })[] => {
+  const run = (records: ProgramRecords): (Outcome & { readonly hasWritten: boolean })[] | null => {
+    if (watched.some((key) => records.versionOf(key) !== key.version)) return null;
     const runner = new Runner(local, context, request, records);
     return commands.map((words) => {
       const writes = records.countWrites();
       return { ...runner.runCommand(words), hasWritten: records.countWrites() > writes };
     });
   };
-  const { value, unmet } = await runProgram(local, context, { bucket, keys, run });
+  const { value, unmet } = await runProgram(local, context, { bucket, keys, routedBy: placesOf(request)[0], run });
+  if (!value) return null;
   return value.map(({ reply, deferred, hasWritten }) => ({
     reply: unmet && hasWritten ? errorReply(unmet, local.env) : reply,
     deferred,

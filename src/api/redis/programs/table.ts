@@ -1,6 +1,17 @@
+import { nameOf } from "../arguments.ts";
 import type { ProgramCommand } from "./command.ts";
+import { RENAME, RENAMENX } from "./rename.ts";
+
+/** The holder's part of WATCH: it replies with the versions of the keys, which the session keeps. */
+const WATCH: ProgramCommand = {
+  arity: -2,
+  isWrite: false,
+  isCallable: false,
+  keysIn: (args) => args,
+  run: (args, { records }) => args.map((key) => records.watch(nameOf(key, "a key"))),
+};
 
 /** All commands that run as programs, by their names in lower case. */
 export const PROGRAM_COMMANDS: ReadonlyMap<string, ProgramCommand> = new Map(
-  Object.entries({} satisfies Record<string, ProgramCommand>),
+  Object.entries({ rename: RENAME, renamenx: RENAMENX, watch: WATCH } satisfies Record<string, ProgramCommand>),
 );
