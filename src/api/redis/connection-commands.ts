@@ -2,7 +2,7 @@ import type { Principal } from "../../security/auth/principal.ts";
 import { fail, integerOf, keywordOf, syntaxError, wrongArity } from "./arguments.ts";
 import type { Client } from "./client.ts";
 import type { Words } from "./command-reader.ts";
-import type { Keyspace, Scope } from "./keyspace.ts";
+import type { DatabaseCommands, Scope } from "./database-commands.ts";
 import { type Hold, OK, type Replies, type Reply, ReplyError } from "./replies.ts";
 import type { ScriptCache } from "./scripts/cache.ts";
 
@@ -14,7 +14,7 @@ const DATABASES = 16;
 const NAME_BYTES_MAX = 1_024;
 
 export interface Server {
-  readonly keyspace: Keyspace;
+  readonly keyspace: DatabaseCommands;
   readonly scripts: ScriptCache;
   /** Starling's version. */
   readonly version: string;

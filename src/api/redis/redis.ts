@@ -8,7 +8,7 @@ import { loadCommands, PROGRAM, READS, WRITES } from "./shard-ops.ts";
 //
 // A command whose writes depend on other keys, and a transaction (transaction.ts) that has one, run as a program:
 //
-//   session.ts → routing.ts → programs/runner.ts → programs/table.ts or key-commands/
+//   session.ts → routing.ts → programs/runner.ts → programs/table.ts (with scripts/) or key-commands/
 //
 // layout.ts says how Redis' values are stored as records.
 

@@ -15,8 +15,6 @@ export interface ProgramCommand {
   readonly isCallable: boolean;
   /** The words that name keys. Takes the words after the command's name. Throws ReplyError. */
   keysIn(args: Words): Words;
-  /** Runs at the holder before the program, for what can't be done inside the writer, such as loading code. */
-  prepare?(local: LocalShard): Promise<void>;
   /** Runs inside the writer, perhaps more than once; only the last run counts. If it throws, the command has written
    *  nothing. A ReplyError is then its reply, and any other error fails the whole transaction. */
   run(args: Words, program: Program): Reply;
