@@ -3,7 +3,7 @@ import type { Principal } from "../../security/auth/principal.ts";
 import { fail, integerOf, keywordOf, syntaxError, wrongArity } from "./arguments.ts";
 import type { Client } from "./client.ts";
 import type { Words } from "./command-reader.ts";
-import type { Keyspace, Scope } from "./keyspace.ts";
+import type { DatabaseCommands, Scope } from "./database-commands.ts";
 import type { Broker } from "./pubsub/broker.ts";
 import { checkPublish } from "./pubsub/channels.ts";
 import { type Hold, OK, type Reply, ReplyError } from "./replies.ts";
@@ -17,7 +17,7 @@ const DATABASES = 16;
 const NAME_BYTES_MAX = 1_024;
 
 export interface Server {
-  readonly keyspace: Keyspace;
+  readonly keyspace: DatabaseCommands;
   readonly broker: Broker;
   readonly scripts: ScriptCache;
   /** Starling's version. */
