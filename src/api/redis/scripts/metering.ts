@@ -16,7 +16,7 @@ export interface Metering {
 
 const [GLOBALS, EXPORTS, CODE] = [6, 7, 10];
 const [UNREACHABLE, LOOP, IF, END, CALL, GET, SET, MEMORY_SIZE] = [0x00, 0x03, 0x04, 0x0b, 0x10, 0x23, 0x24, 0x3f];
-const [CONST, LESS, SUBTRACT, SHIFT, PREFIX, NO_RESULT, I32] = [0x41, 0x48, 0x6b, 0x76, 0xfc, 0x40, 0x7f];
+const [CONST, LESS, SUBTRACT, SHIFT, PREFIX, NO_RESULT, INTEGER] = [0x41, 0x48, 0x6b, 0x76, 0xfc, 0x40, 0x7f];
 const [MEMORY_COPY, MEMORY_FILL] = [10, 11];
 /** Emscripten's module has two globals: its stack pointer, and a temporary. The others are added here. */
 const [STACK, STEPS, PAGES, LENGTH] = [0, 2, 3, 4];
@@ -106,7 +106,7 @@ function meteredBody(body: Reader, { onEmpty, stackFloor }: Metering): number[] 
 
 export function withMetering(wasm: Uint8Array, metering: Metering): Uint8Array {
   const exported = (name: string, global: number): number[] => [...sized([...Buffer.from(name)]), 3, global];
-  const newGlobal = [I32, 1, CONST, 0, END];
+  const newGlobal = [INTEGER, 1, CONST, 0, END];
   const added: Record<number, number[][]> = {
     [GLOBALS]: [newGlobal, newGlobal, newGlobal],
     [EXPORTS]: [exported("steps", STEPS), exported("pages", PAGES)],
