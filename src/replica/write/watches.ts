@@ -76,15 +76,16 @@ export class Watches {
     const { expiryFilter, policies } = this.#options;
     const [was, is] = [expiryFilter.show(before), expiryFilter.show(row)];
     const isUnchanged = entry
-      ? isByNode(entry) && looksAlike(was, is, policies.of(place.bucket, place.key))
+      ? mayBeHousekeeping(entry) && looksAlike(was, is, policies.of(place.bucket, place.key))
       : was.row.cells.size + is.row.cells.size === 0;
     if (!isUnchanged) this.#versions.delete(id);
   }
 }
 
-/** True for housekeeping, such as the folding of a counter, or the resolution of a conflict by a policy. */
-function isByNode({ stamp }: Entry): boolean {
-  return stamp.author === "starling" || stamp.author.startsWith(POLICY_AUTHOR);
+/** True for the folding of a counter, or the resolution of a conflict by a policy. Also true for any removal, because a
+ *  write removes hidden values in its author's name even if it changes nothing else. */
+function mayBeHousekeeping({ stamp, adds }: Entry): boolean {
+  return adds.length === 0 || stamp.author === "starling" || stamp.author.startsWith(POLICY_AUTHOR);
 }
 
 function looksAlike(was: Shown, is: Shown, policy: Policy): boolean {
