@@ -147,6 +147,7 @@ describe.skipIf(lacking !== "")("redlock", () => {
     await cluster.network({ cut: WITHOUT_EU });
     expect([await take("eu"), await take("eu"), await take("us")]).toEqual([true, false, true]);
     await cluster.network({});
+    records.redlock.works("excludes the clients of one node during a partition");
     records.redlock.differs("clients at two nodes can hold the same lock");
   });
 });
