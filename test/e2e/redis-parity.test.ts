@@ -6,7 +6,9 @@ import type { Value } from "../api/redis/resp.ts";
 import { starlingWith } from "./command.ts";
 import { missing } from "./faults.ts";
 import { Comparison } from "./redis-parity/comparison.ts";
+import { pubSubTranscript } from "./redis-parity/pubsub.ts";
 import { type Command, RandomCommands } from "./redis-parity/random-commands.ts";
+import { SCRIPT_COMMANDS } from "./redis-parity/scripts.ts";
 import { type Client, connectTo, startNode, startValkey } from "./redis-parity/servers.ts";
 
 // One real node beside a real Valkey.
@@ -33,6 +35,7 @@ const MAIN_ERRORS = [
   "ERR NX and XX, GT or LT options",
   "ERR GT and LT options",
   "ERR invalid cursor",
+  "ERR no such key",
   "ERR unknown command",
   "ERR EXEC without MULTI",
   "ERR DISCARD without MULTI",
@@ -53,7 +56,7 @@ const DELIBERATE: [what: string, commands: (string | Command)[], valkey: Value |
   ["a field has at most 1 KiB", [`HSET k ${long(1_025)} v`], 1, /^-ERR field-too-large/],
   ["the fields $value, $count and $count:* are reserved", ["HSET k $value v"], 1, /^-ERR the fields .* are reserved/],
   ["a member has less than 1 KiB", [`SADD k ${long(1_024)}`], 1, /^-ERR element-too-large/],
-  ["HSET and HDEL take at most 1,000 fields", [["HDEL", "k", ...numbers(1_001)]], 0, /^-ERR too-many-ops/],
+  ["WATCH sees the SADD of a present member", ["SADD k m", "WATCH k", "SADD k m", "MULTI", "EXEC"], [], null],
   ["a command takes at most 10,000 keys or members", [["DEL", ...numbers(10_001)]], 0, /at most 10000 keys/],
   ["MSET and MULTI take at most 256 keys", [["MSET", ...numbers(514)]], "+OK", /at most 256 commands or keys/],
   ["a TTL is at most 3,650 days", ["SET k v EX 315360001"], "+OK", /^-ERR bad-ttl/],
@@ -71,6 +74,8 @@ const DELIBERATE: [what: string, commands: (string | Command)[], valkey: Value |
   ],
   ["no database is selected after a refused SELECT", ["SELECT 16", "GET k"], null, /^-ERR no database is selected/],
   ["a pattern has at most 256 bytes from its first wildcard on", [`KEYS *${long(256)}`], [], /at most 256 bytes/],
+  ["a channel is UTF-8", ["PUBLISH \xff v"], 0, "-ERR a channel must be UTF-8 text"],
+  ["a transaction has no SUBSCRIBE", ["MULTI", "SUBSCRIBE a"], "+QUEUED", /can't be in a/],
   ["a cursor of SCAN works only at the node that gave it out", ["SCAN 17"], ["0", []], /^-ERR invalid cursor/],
   [
     "HSCAN and SSCAN return all in one call",
@@ -116,6 +121,10 @@ describe.skipIf(lacking !== "")("a node and Valkey", () => {
     await node?.cluster.stopAll();
   });
 
+  it.each([2, 3] as const)("send the same bytes for pub/sub in RESP %i", async (version) => {
+    expect(await pubSubTranscript(node.port, version)).toEqual(await pubSubTranscript(valkey.port, version));
+  });
+
   it("serve an imported dump alike", async () => {
     const [clients, comparison] = [await connectToBoth(), new Comparison()];
     const random = new RandomCommands(seededRng(99), [0, 3]);
@@ -153,12 +162,20 @@ describe.skipIf(lacking !== "")("a node and Valkey", () => {
     };
     await Promise.all(Array.from({ length: CLIENTS }, (_, number) => runClient(number)));
     expect(comparison.differences.slice(0, 10)).toEqual([]);
-    const served = (await repliesByName()).filter(([, reply]) => !isRefusal(reply)).map(([name]) => name);
+    const served = (await repliesByName())
+      .filter(([name, reply]) => !isRefusal(reply) && !/subscribe|publish|pubsub/.test(name))
+      .map(([name]) => name);
     // The replies to these two are among the deliberate differences.
     expect(served.filter((name) => (comparison.accepted.get(name) ?? 0) < 50).sort()).toEqual(["auth", "info"]);
     const countOf = (error: string): number => comparison.errors.filter((one) => one.startsWith(`-${error}`)).length;
     expect(MAIN_ERRORS.filter((error) => countOf(error) < 20)).toEqual([]);
     expect(comparison.errors.length).toBeLessThan(COMMANDS / 3);
+  });
+
+  it.each(["2", "3"])("give the same replies to scripts in RESP %s", async (version) => {
+    const [clients, comparison] = [await connectToBoth(), new Comparison()];
+    await comparison.run(clients, [["hello", version], ...SCRIPT_COMMANDS]);
+    expect(comparison.differences).toEqual([]);
   });
 
   it("read inline commands and malformed input alike", async () => {

@@ -1,11 +1,13 @@
+import type { RowKey } from "../../storage/store.ts";
 import { arityProblem, fail, nameOf, wrongArity } from "./arguments.ts";
 import type { Words } from "./command-reader.ts";
 import { KEY_COMMANDS } from "./key-commands/table.ts";
+import { PROGRAM_COMMANDS } from "./programs/table.ts";
 import { isError, OK, type Reply } from "./replies.ts";
 
 // Splits a command into calls on one key each, because its keys may be in different shards. For example, MGET is several GETs.
 
-/** The most keys in one command, or arguments after its only key. */
+/** The most keys in one command, or fields or other arguments after its only key. */
 const KEYS_MAX = 10_000;
 
 /** A command of KEY_COMMANDS, as it is sent to a node that has the key. */
@@ -33,6 +35,43 @@ export interface Plan {
   readonly showsValue?: boolean;
   /** Makes the command's reply from those of its calls. */
   join(replies: readonly Reply[]): Reply;
+}
+
+/** A command that runs as a program, or as a part of one. The holder parses its words again. */
+export interface ProgramPlan {
+  readonly words: Words;
+  /** The keys that it declares. */
+  readonly keys: readonly string[];
+  readonly isWrite: boolean;
+}
+
+/** The commands that run at one shard as one program. */
+export interface ProgramRequest extends Pick<ShardCalls, "bucket" | "needsMajority"> {
+  readonly keys: readonly string[];
+  readonly commands: readonly Words[];
+  /** The commands run only if these keys still have their versions. */
+  readonly watched: readonly Watched[];
+}
+
+export interface Watched {
+  readonly bucket: string;
+  readonly key: string;
+  readonly version: string;
+}
+
+/** The keys that must be in the program's shard. A program without keys runs in the shard of the empty key. */
+export function placesOf({ bucket, keys, watched }: ProgramRequest): [RowKey, ...RowKey[]] {
+  const [first = { bucket, key: "" }, ...others] = [...keys.map((key) => ({ bucket, key })), ...watched];
+  return [first, ...others];
+}
+
+/** The result of one command of a program. */
+export interface Outcome {
+  readonly reply: Reply;
+  /** Commands that it has called, and that the connection's node runs after the commit (`ConnectionCommand`). */
+  readonly deferred: readonly Words[];
+  /** How many calls it has made, for rate limits. */
+  readonly calls: number;
 }
 
 interface Splitting {
@@ -71,7 +110,8 @@ export function planOf(name: string, words: Words): Plan | null {
   const { arity, isWrite } = command;
   if (!splitting) {
     checkArity(name, words, arity);
-    if (words.length - 2 > KEYS_MAX) fail(`a command has at most ${KEYS_MAX} arguments after its key`);
+    const argsMax = name === "hset" || name === "hmset" ? 2 * KEYS_MAX : KEYS_MAX;
+    if (words.length - 2 > argsMax) fail(`a command has at most ${argsMax} arguments after its key`);
     const call = callOf(name, words, 1, words.length);
     const showsValue = isWrite && (name.startsWith("get") || call.args.some((arg) => /^get$/i.test(arg)));
     return { calls: [call], isWrite, isAtomic: false, showsValue, join: onlyReply };
@@ -85,6 +125,16 @@ export function planOf(name: string, words: Words): Plan | null {
   const calls: Call[] = [];
   for (let at = 1; at < words.length; at += width) calls.push(callOf(splitting.each, words, at, at + width));
   return { calls, isWrite, isAtomic: name === "mset" && calls.length > 1, join: splitting.join };
+}
+
+/** Null if the command is no program. Throws ReplyError. */
+export function programPlanOf(name: string, words: Words): ProgramPlan | null {
+  const command = PROGRAM_COMMANDS.get(name);
+  if (!command) return null;
+  checkArity(name, words, command.arity);
+  const keys = command.keysIn(words.slice(1));
+  if (keys.length > KEYS_MAX) fail(`a command has at most ${KEYS_MAX} keys`);
+  return { words, keys: keys.map((key) => nameOf(key, "a key")), isWrite: command.isWrite };
 }
 
 export function checkArity(name: string, { length }: Words, arity: number): void {

@@ -14,11 +14,18 @@ export type Reply =
   | { readonly status: string }
   /** Begins with a code in capitals, such as ERR. */
   | { readonly error: string }
-  | { readonly set: readonly string[] }
+  /** A message of pub/sub, or the confirmation of a subscription. */
+  | { readonly push: readonly Reply[] }
+  /** A script's value of a type that only RESP 3 has: its encoding without the last line end, and its substitute. */
+  | { readonly resp3: string; readonly resp2: string | number }
+  | { readonly set: readonly Reply[] }
   /** Keys and values in turns. */
   | { readonly map: readonly Reply[] };
 
 export const OK: Reply = { status: "OK" };
+
+/** The reply to EXEC if a watched key has changed. RESP 2 has a null of its own for arrays. */
+export const NULL_ARRAY: readonly Reply[] = Object.freeze([]);
 
 /** An error whose message is sent to the client as it is. */
 export class ReplyError extends Error {
@@ -54,26 +61,37 @@ export function textOf(binary: string): string | null {
 
 export function encodeReply(reply: Reply, version: 2 | 3): string {
   if (reply === null) return version === 3 ? "_\r\n" : "$-1\r\n";
+  if (reply === NULL_ARRAY) return version === 3 ? "_\r\n" : "*-1\r\n";
   if (typeof reply === "string") return `$${reply.length}\r\n${reply}\r\n`;
   if (typeof reply === "number") return `:${reply}\r\n`;
   if ("status" in reply) return `+${reply.status}\r\n`;
   if ("integer" in reply) return `:${reply.integer}\r\n`;
   // An error may quote a client's bytes, which must not end the line.
   if ("error" in reply) return `-${reply.error.replaceAll(/[\r\n]/g, " ")}\r\n`;
+  if ("resp3" in reply) return version === 3 ? `${reply.resp3}\r\n` : encodeReply(reply.resp2, version);
   const items = itemsOf(reply);
   let head = `*${items.length}`;
   if (version === 3 && "set" in reply) head = `~${items.length}`;
+  if (version === 3 && isPush(reply)) head = `>${items.length}`;
   if (version === 3 && isMap(reply)) head = `%${items.length / 2}`;
   return `${head}\r\n${items.map((item) => encodeReply(item, version)).join("")}`;
 }
 
-type Aggregate = Extract<Reply, readonly Reply[] | { set: unknown } | { map: readonly Reply[] }>;
+type Aggregate = Extract<
+  Reply,
+  readonly Reply[] | { set: unknown } | { push: readonly Reply[] } | { map: readonly Reply[] }
+>;
 
 function isMap(reply: Aggregate): reply is { readonly map: readonly Reply[] } {
   return Object.hasOwn(reply, "map");
 }
 
-function itemsOf(reply: Aggregate): readonly Reply[] {
+function isPush(reply: Aggregate): reply is { readonly push: readonly Reply[] } {
+  return Object.hasOwn(reply, "push");
+}
+
+export function itemsOf(reply: Aggregate): readonly Reply[] {
+  if (isPush(reply)) return reply.push;
   return "set" in reply ? reply.set : isMap(reply) ? reply.map : reply;
 }
 
@@ -88,7 +106,9 @@ export type Hold = (bytes: number) => Promise<boolean>;
 /** About how much memory a reply takes. */
 export function sizeOf(reply: Reply): number {
   if (typeof reply === "string") return ITEM_BYTES + reply.length;
-  if (typeof reply !== "object" || reply === null || "status" in reply || "integer" in reply) return ITEM_BYTES;
+  if (typeof reply !== "object" || reply === null || "integer" in reply) return ITEM_BYTES;
+  if ("status" in reply) return sizeOf(reply.status);
+  if ("resp3" in reply) return sizeOf(reply.resp3);
   if ("error" in reply) return sizeOf(reply.error);
   return itemsOf(reply).reduce((sum: number, item) => sum + sizeOf(item), ITEM_BYTES);
 }

@@ -3,11 +3,14 @@ import type { GatewayParts } from "../gateway/gateway.ts";
 import { arityProblem, fail, keywordOf } from "./arguments.ts";
 import type { Client } from "./client.ts";
 import { sizeOfWords, type Words } from "./command-reader.ts";
-import { CONNECTION_COMMANDS, type Server } from "./connection-commands.ts";
-import { type Call, checkArity, type Plan, planOf } from "./plans.ts";
+import { CONNECTION_COMMANDS, type ConnectionCommand, type Server } from "./connection-commands.ts";
+import { type Call, checkArity, type Outcome, type Plan, type ProgramPlan, planOf, programPlanOf } from "./plans.ts";
+import type { PubSubCommands } from "./pubsub/commands.ts";
 import { errorReply, statusOf, unsupported } from "./refusals.ts";
 import { type Hold, isError, OK, type Reply, ReplyError, sizeOf } from "./replies.ts";
-import { route } from "./routing.ts";
+import { route, routeProgram } from "./routing.ts";
+import { type Executor, type Queued, Transaction, tooManyKeys } from "./transaction.ts";
+import { WatchedKeys } from "./watched-keys.ts";
 
 // Runs one client's commands in their order. Consecutive writes of a pipeline share one commit, and consecutive reads run together.
 
@@ -15,12 +18,9 @@ import { route } from "./routing.ts";
 const READS_AT_ONCE = 16;
 /** Commands stop joining a batch at this size. */
 const BATCH_BYTES = 2 ** 20;
-/** The most arguments of a transaction's writes, without their keys: 65,536 fields with their values, or twice as many members. Each
- *  becomes several objects, which all live until the commit. */
-const WRITTEN_ARGS_MAX = 2 ** 17;
 
 /** The commands that the session runs itself, besides QUIT. */
-export const SESSION_COMMANDS: readonly string[] = ["multi", "exec", "discard", "reset"];
+export const SESSION_COMMANDS: readonly string[] = ["multi", "exec", "discard", "unwatch", "reset"];
 
 export interface SessionParts extends Pick<GatewayParts, "db" | "config" | "env" | "requests"> {
   readonly server: Server;
@@ -35,60 +35,83 @@ export interface Output {
   isDropped(): boolean;
 }
 
-/** The commands between MULTI and EXEC. */
-interface Transaction {
-  readonly plans: Plan[];
-  calls: number;
-  writtenArgs: number;
-  bytes: number;
-  hasFailed: boolean;
-}
+/** Undefined if the connection has ended, or if the command has sent its replies itself. */
+type Response = Reply | undefined;
 
 export class Session {
   readonly #parts: SessionParts;
   readonly #client: Client;
+  readonly #pubSub: PubSubCommands;
   readonly #output: Output;
   /** Commands that were admitted and have not run yet: only reads, or only writes. */
   #batch: Plan[] = [];
   #batchBytes = 0;
   #transaction: Transaction | null = null;
-  /** True from a WATCH, which is always refused, until the watch would have ended. */
-  #isWatchRefused = false;
+  #watched = new WatchedKeys();
 
-  constructor(parts: SessionParts, client: Client, output: Output) {
+  constructor(parts: SessionParts, client: Client, pubSub: PubSubCommands, output: Output) {
+    this.#pubSub = pubSub;
     this.#parts = parts;
     this.#client = client;
     this.#output = output;
   }
 
-  /** The memory of the commands that wait here. */
+  /** The memory of the commands that wait here, and of the watched keys. */
   get bytes(): number {
-    return this.#batchBytes + (this.#transaction?.bytes ?? 0);
+    return this.#batchBytes + (this.#transaction?.bytes ?? 0) + this.#watched.bytes;
   }
 
   /** Takes the next command. If it returns a promise, the caller must wait for it. The command may run only at the next `flush`. */
   take(words: Words): Promise<void> | null {
     const name = keywordOf(words[0] ?? "");
-    let plan: Plan | null = null;
+    if (this.#pubSub.takes(name))
+      return this.#afterBatch(() => this.#pubSub.run(name, words, this.#transaction !== null));
+    let plan: Plan | ProgramPlan | null = null;
     try {
-      plan = planOf(name, words);
+      plan = planOf(name, words) ?? programPlanOf(name, words);
       if (plan) this.#client.admit(words, plan);
+      if (plan && "keys" in plan) plan = this.#parts.server.scripts.withText(name, plan, this.#client);
     } catch (error) {
+      if (name === "watch") this.#watched.isRefused = true;
       return this.#afterBatch(() => Promise.reject(error), plan?.isWrite);
     }
     if (!plan) {
-      const run = (): Promise<Reply | undefined> =>
+      const run = (): Promise<Response> =>
         this.#runWithoutKeys(name, words).catch((error: unknown) => {
           this.#leaveOldState(name, words);
           throw error;
         });
-      return this.#afterBatch(run, /^(?:exec|flushdb)$/.test(name));
+      return this.#afterBatch(run, /^(?:exec|flushdb|s?publish)$/.test(name));
     }
+    if ("keys" in plan) return name === "watch" ? this.#takeWatch(plan) : this.#takeProgram(words, plan);
     const admitted = plan;
-    if (this.#transaction) return this.#afterBatch(async () => this.#queue(admitted, words));
+    if (this.#transaction) return this.#afterBatch(async () => this.#queue({ kind: "calls", words, plan: admitted }));
     if (this.#batch.length > 0 && !this.#fitsBatch(plan)) return this.flush().then(() => this.#add(admitted, words));
     this.#add(plan, words);
     return null;
+  }
+
+  #takeProgram(words: Words, plan: ProgramPlan): Promise<void> {
+    if (this.#transaction) return this.#afterBatch(async () => this.#queue({ kind: "program", words, plan }));
+    const { runProgram, finish } = this.#executor;
+    return this.#afterBatch(async () => finish((await runProgram([plan], []))?.[0] as Outcome), plan.isWrite);
+  }
+
+  /** WATCH passes through the writer, so the reads after it see every write that the watch doesn't. */
+  #takeWatch(plan: ProgramPlan): Promise<void> {
+    return this.#afterBatch(async () => {
+      if (this.#transaction) fail("Command 'watch' not allowed inside a transaction");
+      try {
+        const { bucket } = this.#client;
+        this.#watched.mustHaveRoom(bucket, plan.keys);
+        const versions = (await this.#executor.runProgram([plan], []))?.[0]?.reply as readonly string[];
+        for (const [at, key] of plan.keys.entries()) this.#watched.add({ bucket, key, version: versions[at] ?? "" });
+        return OK;
+      } catch (error) {
+        this.#watched.isRefused = true;
+        throw error;
+      }
+    });
   }
 
   #add(plan: Plan, words: Words): void {
@@ -110,6 +133,11 @@ export class Session {
 
   get #needsMajority(): boolean {
     return this.#parts.config.settings["redis.set_nx"] === "majority";
+  }
+
+  /** Reads that are balanced by load could reach another holder than the watch, and return an older value. */
+  get #readsAtWriter(): boolean {
+    return this.#watched.bytes > 0 && this.#parts.db.router.everywhere.plane.state?.sharding?.reads === "by-load";
   }
 
   /** Runs the commands that wait, and sends their replies. Never rejects. */
@@ -150,7 +178,8 @@ export class Session {
         heldBytes ||= sizeOf(replies);
         if (at > 0 && !(await this.#output.hold(heldBytes))) return;
         const calls = all.slice(at, at + step);
-        const part = await route(this.#parts.db.router, context, { bucket, calls, isWrite, isAtomic, needsMajority });
+        const request = { bucket, calls, isWrite: isWrite || this.#readsAtWriter, isAtomic, needsMajority };
+        const part = await route(this.#parts.db.router, context, request);
         replies.push(...part);
         [at, step, heldBytes] = [at + part.length, part.length, heldBytes + sizeOf(part)];
       }
@@ -160,7 +189,7 @@ export class Session {
   }
 
   /** Runs something by itself, and sends its reply or its error. */
-  async #afterBatch(run: () => Promise<Reply | undefined>, isWrite = false): Promise<void> {
+  async #afterBatch(run: () => Promise<Response>, isWrite = false): Promise<void> {
     await this.flush();
     if (this.#output.isDropped()) return;
     const startedMs = this.#parts.env.clock.monotonicMs();
@@ -171,8 +200,7 @@ export class Session {
     if (reply !== undefined) this.#send(reply, isWrite, startedMs);
   }
 
-  /** Undefined if the connection has ended. */
-  async #runWithoutKeys(name: string, words: Words): Promise<Reply | undefined> {
+  async #runWithoutKeys(name: string, words: Words): Promise<Response> {
     const client = this.#client;
     // A web page can make a browser send a request to this port, with commands in its body.
     if (name === "quit" || name === "post" || name === "host:") {
@@ -186,19 +214,33 @@ export class Session {
     checkArity(name, words, command?.arity ?? 1);
     if (name === "reset") {
       this.#endTransaction();
+      this.#pubSub.reset();
       client.reset();
       return { status: "RESET" };
     }
     // If a rate limit refused MULTI, the commands after it would run one by one.
     const isMetered = command !== undefined && !command.isUnmetered;
-    if (!command?.isLogin && (isMetered || client.needsLogin)) client.admit(words, null);
-    if (!command) return this.#controlTransaction(name);
-    if (this.#transaction && !command.isInert) fail(`${name.toUpperCase()} can't be in a transaction`);
-    const running = (async (): Promise<Reply> =>
-      command.run(words.slice(1), client, this.#parts.server, this.#output.hold))();
-    if (!this.#transaction) return running;
-    const reply = await running.catch((error: unknown) => errorReply(error, this.#parts.env));
-    return this.#queue({ calls: [], isWrite: false, isAtomic: false, join: () => reply }, words);
+    if (!command?.isLogin && (isMetered || client.needsLogin))
+      client.admit(words, command?.isWrite ? { keys: [], isWrite: true } : null);
+    if (!command) return this.#controlTransaction(name, words);
+    if (this.#transaction && !command.inTransaction) fail(`${name.toUpperCase()} can't be in a transaction`);
+    command.check?.(words.slice(1), client.caller, this.#parts.db.router.everywhere);
+    if (!this.#transaction) return command.run(words.slice(1), client, this.#parts.server, this.#output.hold);
+    if (command.inTransaction === "after commit")
+      return this.#queue({ kind: "local", words, run: () => this.#replyOf(command, words) });
+    const reply = await this.#replyOf(command, words);
+    return this.#queue({ kind: "local", words, run: async () => reply });
+  }
+
+  /** Runs a command of a transaction or a script. Never rejects. */
+  async #replyOf(command: ConnectionCommand, words: Words): Promise<Reply> {
+    try {
+      // A script's holder has checked the command with its own settings.
+      command.check?.(words.slice(1), this.#client.caller, this.#parts.db.router.everywhere);
+      return await command.run(words.slice(1), this.#client, this.#parts.server, this.#output.hold);
+    } catch (error) {
+      return errorReply(error, this.#parts.env);
+    }
   }
 
   /** Follows each refusal of a command without keys. If the command was to change the connection, the client may have
@@ -209,58 +251,66 @@ export class Session {
     const isLogin = name === "auth" || (name === "hello" && words.some((word) => keywordOf(word) === "auth"));
     if (name === "select" || name === "reset") client.database = null;
     if (isLogin || name === "reset") client.isLoginRefused = true;
-    if (name === "watch" || name === "unwatch") this.#isWatchRefused = name === "watch";
     // Before a login, all commands fail anyway, and AUTH must not find itself in a transaction.
-    if (name === "multi" && !client.needsLogin) this.#transaction ??= { ...newTransaction(), hasFailed: true };
+    if (name === "multi" && !client.needsLogin) this.#transaction ??= new Transaction();
   }
 
-  #controlTransaction(name: string): Reply {
+  #controlTransaction(name: string, words: Words): Reply {
+    if (name === "unwatch" && this.#transaction) return this.#queue({ kind: "local", words, run: async () => OK });
     if (name === "multi" && this.#transaction) fail("Command 'multi' not allowed inside a transaction");
     if (name === "discard" && !this.#transaction) fail("DISCARD without MULTI");
-    if (name === "multi") this.#transaction = newTransaction();
+    if (name === "multi") this.#transaction = new Transaction();
     else this.#endTransaction();
     return OK;
   }
 
   #endTransaction(): void {
     this.#transaction = null;
-    this.#isWatchRefused = false;
+    this.#watched = new WatchedKeys();
   }
 
   /** EXEC ends the transaction even if it is refused: clients don't send DISCARD after it. */
   async #execute(words: Words): Promise<Reply> {
-    const [transaction, isWatchRefused] = [this.#transaction, this.#isWatchRefused];
+    const [transaction, watched] = [this.#transaction, this.#watched];
     if (transaction) this.#endTransaction();
     if (words.length > 1) throw new ReplyError(`EXECABORT Transaction discarded because of: ${arityProblem("exec")}`);
     this.#client.admit(words, null);
     if (!transaction) fail("EXEC without MULTI");
-    if (transaction.hasFailed) throw new ReplyError("EXECABORT Transaction discarded because of previous errors.");
-    if (isWatchRefused) throw new ReplyError("EXECABORT Transaction discarded because its WATCH was refused.");
-    const replies: Reply[] = [];
-    this.#batchBytes = transaction.bytes;
-    // Reads go through the writer, too, so that they see the transaction's writes and no others.
-    await this.#run(transaction.plans, { isWrite: true, isAtomic: true }, (reply) => replies.push(reply)).finally(
-      () => {
-        this.#batchBytes = 0;
-      },
-    );
-    return replies;
+    this.#batchBytes = transaction.bytes + watched.bytes;
+    return transaction.execute(this.#executor, watched).finally(() => {
+      this.#batchBytes = 0;
+    });
   }
 
-  #queue(plan: Plan, words: Words): Reply {
-    const transaction = this.#transaction as Transaction;
-    const { bodyBytes } = this.#parts.config.limits;
-    if (transaction.calls + Math.max(1, plan.calls.length) > MAX_GROUP) throw tooManyKeys();
-    if (transaction.bytes + sizeOfWords(words) > bodyBytes)
-      fail(`a transaction has at most ${bodyBytes} bytes (limits.body_bytes)`);
-    const writtenArgs = plan.isWrite ? plan.calls.reduce((sum, { args }) => sum + args.length, 0) : 0;
-    if (transaction.writtenArgs + writtenArgs > WRITTEN_ARGS_MAX)
-      fail(`the writes of a transaction have at most ${WRITTEN_ARGS_MAX} arguments after their keys`);
-    transaction.plans.push(plan);
-    transaction.writtenArgs += writtenArgs;
-    transaction.calls += Math.max(1, plan.calls.length);
-    transaction.bytes += sizeOfWords(words);
-    return { status: "QUEUED" };
+  readonly #executor: Executor = {
+    runPlans: async (plans) => {
+      const replies: Reply[] = [];
+      // Reads go through the writer, too, so that they see the transaction's writes and no others.
+      await this.#run(plans, { isWrite: true, isAtomic: true }, (reply) => replies.push(reply));
+      return replies;
+    },
+    runProgram: (plans, watched) =>
+      routeProgram(this.#parts.db.router, this.#client.newContext(), {
+        bucket: this.#client.bucket,
+        keys: [...new Set(plans.flatMap(({ keys }) => keys))],
+        commands: plans.map(({ words }) => words),
+        watched,
+        needsMajority: this.#needsMajority,
+      }).then((outcomes) => {
+        for (const [at, plan] of plans.entries()) this.#client.countCalls(plan, outcomes?.[at]?.calls ?? 0);
+        return outcomes;
+      }),
+    finish: async ({ reply, deferred }) => {
+      for (const words of deferred) {
+        const command = CONNECTION_COMMANDS.get(keywordOf(words[0] ?? ""));
+        if (command) await this.#replyOf(command, words);
+      }
+      return reply;
+    },
+  };
+
+  #queue(command: Queued): Reply {
+    return (this.#transaction as Transaction).queue(command, this.#parts.config.limits.bodyBytes);
   }
 
   #send(reply: Reply, isWrite: boolean, startedMs: number): void {
@@ -270,12 +320,4 @@ export class Session {
     this.#output.send(reply);
     if (isError(reply) && !this.#client.staysAfter(reply.error, method)) this.#output.close();
   }
-}
-
-function newTransaction(): Transaction {
-  return { plans: [], calls: 0, writtenArgs: 0, bytes: 0, hasFailed: false };
-}
-
-function tooManyKeys(): ReplyError {
-  return new ReplyError(`ERR a transaction or an MSET has at most ${MAX_GROUP} commands or keys`);
 }

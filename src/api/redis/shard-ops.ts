@@ -1,7 +1,7 @@
 import { z } from "zod";
 import { asIs, jsonCodec, type ShardOp } from "../../db/api.ts";
 import { withoutTryAgain } from "./legacy/try-again.ts";
-import type { ShardCalls } from "./plans.ts";
+import type { Outcome, ProgramRequest, ShardCalls } from "./plans.ts";
 import type { Reply } from "./replies.ts";
 
 // The operations by which a node sends calls to a holder of their shard. Every member serves them, whether or not its own port is open.
@@ -16,7 +16,8 @@ const reply: z.ZodType<Reply> = z.lazy(() =>
     z.object({ integer: binary }),
     z.object({ status: binary }),
     z.object({ error: binary.transform(withoutTryAgain) }),
-    z.object({ set: z.array(binary) }),
+    z.object({ resp3: binary, resp2: z.union([binary, z.number()]) }),
+    z.object({ set: z.array(reply) }),
     z.object({ map: z.array(reply) }),
   ]),
 );
@@ -34,6 +35,24 @@ const CODEC = jsonCodec<ShardCalls, Reply[]>(
     encode: (request) => ({ ...request, calls: request.calls.map((call) => ({ ...call, args: inBase64(call.args) })) }),
   },
   { ...asIs(z.array(reply).min(1)), encode: inBase64 },
+);
+
+const commands = z.array(z.array(binary).min(1));
+const watched = z.array(z.object({ bucket: z.string(), key: z.string(), version: z.string() }));
+const program = z.object({
+  bucket: z.string(),
+  keys: z.array(z.string()),
+  commands,
+  watched,
+  needsMajority: z.boolean(),
+});
+
+const PROGRAM_CODEC = jsonCodec<ProgramRequest, Outcome[] | null>(
+  { ...asIs<ProgramRequest>(program), encode: (request) => ({ ...request, commands: inBase64(request.commands) }) },
+  {
+    ...asIs<Outcome[] | null>(z.array(z.object({ reply, deferred: commands, calls: z.number() })).nullable()),
+    encode: inBase64,
+  },
 );
 
 /** A node loads the commands when it first needs them. */
@@ -56,3 +75,9 @@ export async function loadCommands(): Promise<NonNullable<typeof holder>> {
 
 export const READS: ShardOp<ShardCalls, Reply[]> = opOf("redis-reads", "runReads");
 export const WRITES: ShardOp<ShardCalls, Reply[]> = opOf("redis-writes", "runWrites");
+export const PROGRAM: ShardOp<ProgramRequest, Outcome[] | null> = {
+  name: "redis-program",
+  isRead: false,
+  codec: PROGRAM_CODEC,
+  run: async (local, context, request) => (holder ?? (await loadCommands())).runCommands(local, context, request),
+};

@@ -35,6 +35,8 @@ export interface Placement {
   /** For requests to a specific node that aren't about a shard. */
   readonly links: ClientLinks;
   readonly detours: Detours;
+  /** The other members: whether this node has a link to each, and whether gossip reports it as alive. */
+  peers(): { readonly node: string; readonly isUp: boolean; readonly isAlive: boolean }[];
   readonly order: ReplicaSelector;
   readonly moves: BucketMoves;
   readonly buckets: Buckets;
@@ -73,5 +75,8 @@ export function openPlacement({ memoryBudget, ...parts }: PlacementParts, closer
   const hashing = { sha256: env.sha256, salt: config.cluster.salt };
   const shardOf = (key: RowKey): Shard => (plane.state ? shardOfKey(plane.state, hashing, key) : EVERYWHERE);
   const chunks = new NodeChunks(parts.chunks, shards);
-  return { shards, chunks, moves, buckets, shardRpc, links, detours, order, reports, census, balancer, shardOf };
+  const { readiness } = everywhere;
+  const peers: Placement["peers"] = () =>
+    readiness.peers().map(({ node, isUp }) => ({ node, isUp, isAlive: readiness.peerReports.isAlive(node) }));
+  return { shards, chunks, moves, buckets, shardRpc, links, detours, peers, order, reports, census, balancer, shardOf };
 }

@@ -15,6 +15,7 @@ import type { Partition } from "../rows/partitions.ts";
 import type { KeyLocation } from "../rows/row-ids.ts";
 import { KeyLocator, rowId } from "../rows/row-ids.ts";
 import { VectorPacker } from "../rows/stored-vectors.ts";
+import type { Program } from "../types/program.ts";
 import type { Write } from "../types/records.ts";
 import type { ReplicaSet } from "../types/replica-set.ts";
 import { Traces } from "../types/traces.ts";
@@ -22,13 +23,14 @@ import { Unavailable } from "../types/unavailable.ts";
 import type { ConflictChange } from "./conflict-tracker.ts";
 import { GroupCommit } from "./group-commit.ts";
 import { RowsTooHeavy } from "./heavy-jobs.ts";
-import type { Accepted, Received } from "./jobs.ts";
+import type { Accepted, ProgramWrite, Received } from "./jobs.ts";
 import { OwnActors } from "./own-actors.ts";
 import { Planner } from "./planner.ts";
 import { CommittedRowCache } from "./row-cache.ts";
 import { RunActor } from "./run-actor.ts";
 import type { Edit, TransactionContext, WorkingRow } from "./transaction.ts";
 import { Transaction } from "./transaction.ts";
+import { Watches } from "./watches.ts";
 
 // The single-writer commit pipeline, through which every local and remote change passes.
 
@@ -72,6 +74,7 @@ export class Pipeline {
   readonly tail: LogTail;
   readonly planner: Planner;
   readonly runs: OwnActors;
+  readonly watches: Watches;
   /** Null unless this node sends traces. */
   readonly traces: Traces | null;
   readonly packer: VectorPacker;
@@ -99,6 +102,7 @@ export class Pipeline {
     this.runs = new OwnActors(options.node, options.partitions, settings);
     this.#actor = new RunActor(options.env, options.node, settings, (run) => this.runs.made(run));
     this.#journalSeq = options.saved.lastJournalSeq;
+    this.watches = new Watches(options);
     this.planner = new Planner(options, this);
     this.#loop = new GroupCommit({
       begin: (under) => this.#begin(under),
@@ -154,9 +158,7 @@ export class Pipeline {
 
   /** @param isAtomic either all requests are applied or none is; if none is, each result is the same refusal */
   write(requests: readonly Write[], isAtomic = false): Promise<(Accepted | Error)[]> {
-    if (this.#queuedWrites + requests.length > this.queuedWritesMax)
-      throw new Unavailable("overloaded", "too many writes wait for this node's disk; try again shortly");
-    this.#queuedWrites += requests.length;
+    this.#enqueue(requests.length);
     return new Promise((resolve) => {
       const done = (results: (Accepted | Error)[]): void => {
         this.#queuedWrites -= requests.length;
@@ -165,6 +167,28 @@ export class Pipeline {
       };
       this.#loop.push({ kind: "write", requests, isAtomic, done });
     });
+  }
+
+  /** Resolves with the program's writes. Rejects if it was aborted. */
+  runProgram(program: Program): Promise<ProgramWrite[]> {
+    return new Promise((resolve, reject) => {
+      this.#enqueue(1);
+      const done = (result: ProgramWrite[] | Error): void => {
+        this.#queuedWrites -= 1;
+        if (result instanceof Error) reject(result);
+        else {
+          this.writes += result.length;
+          resolve(result);
+        }
+      };
+      this.#loop.push({ kind: "program", program, done });
+    });
+  }
+
+  #enqueue(writes: number): void {
+    if (this.#queuedWrites + writes > this.queuedWritesMax)
+      throw new Unavailable("overloaded", "too many writes wait for this node's disk; try again shortly");
+    this.#queuedWrites += writes;
   }
 
   /** Applies entries from peers. */
@@ -232,7 +256,12 @@ export class Pipeline {
   /** An empty batch, on top of `under`, whose commit is in flight. */
   #begin(under: Transaction | null): Transaction {
     const { lastPos, hlc } = under ?? { lastPos: this.tail.lastPos, hlc: this.#hlc };
-    return new Transaction(this.#options, this.#options.env.clock.wallMs(), { lastPos, hlc, under });
+    return new Transaction(this.#options, this.#options.env.clock.wallMs(), {
+      lastPos,
+      hlc,
+      under,
+      watches: this.watches,
+    });
   }
 
   /** Reads rows into a batch: as the batch below left them, else from the cache, else from the store. A damaged row

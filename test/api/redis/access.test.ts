@@ -123,6 +123,15 @@ it.each(["everywhere", "in a home"])("rules on keys, verbs and fields apply to a
         ...["HSET item/a price 1", "HINCRBY item/a price -4", "HDEL item/a price", "SET item/a text"].map(
           (command) => [command, /^-ERR forbidden-field/] as const,
         ),
+        ...[
+          "RENAME secret own/b",
+          "RENAME open/a own/b",
+          "RENAME log/1 own/b",
+          "RENAME own/a open/b",
+          "WATCH secret",
+        ].map((command) => [command, /^-NOPERM /] as const),
+        ["MULTI; INCR own/a; EXEC", /^-EXECABORT .*WATCH/],
+        ["WATCH open/a; MULTI; EXISTS own/b; EXEC", [0]],
         ["MULTI; INCR own/a; GET secret; EXEC", /^-EXECABORT /],
         ["MULTI; INCR own/a; DEL log/1; EXEC", /^-NOPERM /],
         ["MULTI; INCR own/a; GET open/a; HGET item/a price; EXEC", [2, "1", "5"]],
@@ -179,6 +188,29 @@ it("each key counts towards a rate limit, and a connection above a limit is clos
     expect(await (await loggedIn(c, token)).send("INCR a")).toBe(2);
     const stranger = await connect(c, "eu");
     expect((await stranger.pipeline(...Array(101).fill("PING"))).at(-1)).toMatch(/^-ERR too-many-requests/);
+  }));
+
+it("rights and rate limits apply to each call of a script", () =>
+  secured(async (c, admin) => {
+    const [get, increment] = ["return(redis.call('get','k'))", "redis.call('incr','k')".repeat(5)];
+    const app = await loggedIn(c, await tokenFor(admin, "app", "read:redis", "write:redis"));
+    await admin("PUT /v1/limits/app", { writes: 3 });
+    await expectReplies(app, [
+      [`EVAL ${increment} 0`, null],
+      ["INCR k", /^-ERR too-many-requests/],
+    ]);
+    await expectReplies(await loggedIn(c, await tokenFor(admin, "viewer", "read:redis")), [
+      [`EVAL ${get} 1 k`, "5"],
+      [`EVAL ${increment} 1 k`, /^-NOPERM /],
+      ["SCRIPT FLUSH", /^-NOPERM /],
+    ]);
+    await expectReplies(await loggedIn(c, await tokenFor(admin, "counter", "write:redis")), [
+      [`EVAL ${get} 1 k`, /^-NOPERM /],
+    ]);
+    await expectReplies(await loggedIn(c, await tokenFor(admin, "other", "read:other")), [
+      ["EVAL return 0", /^-NOPERM /],
+      ["SCRIPT LOAD return", /^-NOPERM /],
+    ]);
   }));
 
 it("a node that needs no token accepts the password of an old URL", () =>

@@ -20,6 +20,7 @@ export const COMMANDS: Readonly<Record<string, readonly string[]>> = {
   setex: ["text LONG v"],
   psetex: ["text 1 LONG"],
   getex: ["text ex LONG"],
+  getdel: ["LONG"],
   incr: ["LONG"],
   decr: ["LONG"],
   incrby: ["number LONG"],
@@ -29,6 +30,8 @@ export const COMMANDS: Readonly<Record<string, readonly string[]>> = {
   touch: ["KEYS"],
   del: ["KEYS"],
   unlink: ["LONG"],
+  rename: ["text LONG"],
+  renamenx: ["LONG text"],
   mget: ["KEYS"],
   mset: ["PAIRS"],
   expire: ["text 1 MEMBERS"],
@@ -64,6 +67,11 @@ export const COMMANDS: Readonly<Record<string, readonly string[]>> = {
   sunion: ["KEYS"],
   sinter: ["KEYS"],
   sdiff: ["KEYS"],
+  eval: ["LONG 0", "return 0 ab…"],
+  eval_ro: ["return 10000 KEYS"],
+  evalsha: ["LONG 0"],
+  evalsha_ro: ["0 LONG"],
+  script: ["load LONG", "exists ab…"],
   auth: ["LONG"],
   hello: ["2 setname…"],
   ping: ["LONG"],
@@ -76,8 +84,19 @@ export const COMMANDS: Readonly<Record<string, readonly string[]>> = {
   keys: ["LONG"],
   dbsize: ["LONG"],
   flushdb: ["LONG"],
+  subscribe: ["LONG"],
+  ssubscribe: ["LONG"],
+  psubscribe: ["LONG", "KEYS"],
+  unsubscribe: ["KEYS"],
+  sunsubscribe: ["LONG"],
+  punsubscribe: ["LONG"],
+  publish: ["channel LONG"],
+  spublish: ["LONG message"],
+  pubsub: ["numsub FIELDS", "numsub KEYS", "channels LONG"],
   multi: ["LONG"],
   exec: ["LONG"],
+  watch: ["FIELDS", "KEYS"],
+  unwatch: ["LONG"],
   discard: ["LONG"],
   reset: ["LONG"],
 };
@@ -130,6 +149,18 @@ const withValues = (fields: readonly string[]): string[] => fields.flatMap((fiel
 const IS_READ = /^answered|^refused: (?!.*Protocol error)/;
 const TOO_MANY = /at most 131072 arguments/;
 
+const STOPPED = /script was stopped/;
+const MEMBERS = "local t = {} for i = 1, 5000 do t[i] = 'm' .. i end";
+const SCRIPTS: Readonly<Record<string, readonly [script: string, expected: RegExp]>> = {
+  "a loop around pcall": ["while true do pcall(function() while true do end end) end", STOPPED],
+  "a slow pattern": ["return string.find(string.rep('a', 3000), '.-.-.-.-b')", STOPPED],
+  "a growing string": ["local s = 'x' while true do s = s .. s end", STOPPED],
+  "many members": [`${MEMBERS} for i = 1, 256 do redis.call('sadd', 'lua' .. i, unpack(t)) end`, STOPPED],
+  "large values": ["local v = string.rep('v', 1e6) for i = 1, 256 do redis.call('set', 'lua' .. i, v) end", STOPPED],
+  "many large reads": ["while true do redis.call('hgetall', 'hash') redis.call('smembers', 'set') end", STOPPED],
+  "a long reply": ["local t = {} for i = 1, 100000 do t[i] = i end return t", ANSWERED],
+};
+
 export const REDIS_ROWS: readonly ProtocolRow[] = [
   input("a key of each type", ANSWERED, () => "SET text v\nHSET hash f 1\nSADD set m\n"),
   ...Object.entries(COMMANDS).flatMap(([name, templates]) =>
@@ -148,8 +179,42 @@ export const REDIS_ROWS: readonly ProtocolRow[] = [
   input("MULTI with as many fields as it takes", ANSWERED, () =>
     transaction("hset", "all", withValues(names(256, 200))),
   ),
+  input("as many fields as a command takes", ANSWERED, () =>
+    [
+      command("hset", "widest", ...withValues(names(10_000, 300))),
+      command("rename", "widest", "renamed"),
+      command("hdel", "renamed", ...names(10_000, 300)),
+    ].join(""),
+  ),
+  input(
+    "MULTI that renames many members",
+    /too-many-items/,
+    () => `${command("sadd", "a", ...names(10_000))}MULTI\n${"RENAME a b\nRENAME b a\n".repeat(64)}EXEC\n`,
+  ),
+  input(
+    "MULTI that renames a large value",
+    /too-many-items/,
+    () => `${command("set", "a", "v".repeat(MIB))}MULTI\n${"RENAME a b\nRENAME b a\n".repeat(64)}EXEC\n`,
+  ),
   input("MULTI with large values", ANSWERED, () => transaction("set", "large", ["v".repeat(63 * KIB)])),
   input("MULTI with many commands", /at most 256/, () => `MULTI\n${"GET k\n".repeat(10_000)}EXEC\n`),
+  input("as many channels as a command takes", ANSWERED, () => commandOf("subscribe KEYS") + command("reset")),
+  input("the costliest patterns of a connection", ANSWERED, () => {
+    const patterns = listOf(15, (index) => `*${"?".repeat(250)}${index}*`);
+    const publish = command("publish", "x".repeat(KIB), "v");
+    return command("hello", "3") + command("psubscribe", ...patterns) + publish.repeat(20);
+  }),
+  input("a message for many patterns", /at most \d+ bytes/, () => {
+    const patterns = listOf(1_000, (index) => `${"x".repeat(index)}*`);
+    const publish = command("publish", "x".repeat(KIB), "v".repeat(MIB));
+    return command("hello", "3") + command("psubscribe", ...patterns) + publish;
+  }),
+  ...Object.entries(SCRIPTS).map(([name, [script, expected]]) =>
+    input(`a script with ${name}`, expected, () => command("eval", script, "0")),
+  ),
+  input("a pipeline of large scripts", ANSWERED, () =>
+    listOf(60, (index) => command("eval", `return ${index}`.padEnd(256 * KIB), "0")).join(""),
+  ),
   input("a pipeline of reads", ANSWERED, () => "GET text\n".repeat(10_000)),
   input("a pipeline of writes", ANSWERED, () => "INCR n\n".repeat(2_000)),
   input("a pipeline of large writes", ANSWERED, () =>

@@ -1,3 +1,4 @@
+import { createHash } from "node:crypto";
 import type { Rng } from "../../../src/core/kernel/rng.ts";
 
 // Random commands whose replies don't depend on when they run. They avoid only the deliberate differences from Valkey.
@@ -77,13 +78,21 @@ const WRITES: Readonly<Record<string, string>> = {
   expireat: "KEY TIME CONDITION? CONDITION?",
   pexpireat: "KEY TIME_MS CONDITION? CONDITION?",
   persist: "KEY",
+  getdel: "STRING",
+  ...each("rename renamenx", "KEY KEY"),
   ...each("hset hmset", "HASH FIELD,VALUE+"),
   hsetnx: "HASH FIELD VALUE",
   hdel: "HASH FIELD+",
   hincrby: "HASH FIELD INTEGER",
   ...each("sadd srem", "SET VALUE+"),
 };
-const IN_TRANSACTION = { ...READS, ...WRITES, ping: "VALUE?", echo: "VALUE", time: "" };
+/** Runs a command of its arguments on its key. What Valkey returns for the number 2^63 depends on the processor. */
+const SCRIPT = "local r = redis.call(ARGV[1], KEYS[1], unpack(ARGV, 2)) return {r == 2^63 or r}";
+const SCRIPTS: Readonly<Record<string, string>> = {
+  ...each("eval eval_ro", "SCRIPT 1 CALL"),
+  ...each("evalsha evalsha_ro", "SHA 1 CALL"),
+};
+const IN_TRANSACTION = { ...READS, ...WRITES, ...SCRIPTS, ping: "VALUE?", echo: "VALUE", time: "", unwatch: "" };
 const OTHERS: Readonly<Record<string, string>> = {
   ...each("dbsize time exec discard", ""),
   keys: "PATTERN",
@@ -93,6 +102,7 @@ const OTHERS: Readonly<Record<string, string>> = {
   hello: "VERSION",
   client: "ABOUT_CLIENT",
   nonsense: "JUNK+",
+  ...SCRIPTS,
 };
 
 function each(names: string, template: string): Record<string, string> {
@@ -112,7 +122,10 @@ export class RandomCommands {
 
   /** At least this many commands. They end outside a transaction. */
   some(count: number): Command[] {
-    const commands: Command[] = [["select", this.#pick(this.#databases)]];
+    const commands: Command[] = [
+      ["select", this.#pick(this.#databases)],
+      ["script", "load", SCRIPT],
+    ];
     while (commands.length < count) commands.push(...this.#run());
     return commands.flatMap((command) => this.#withDatabase(command));
   }
@@ -184,9 +197,38 @@ export class RandomCommands {
     if (kind < 750) return several(OTHERS, 8);
     if (kind < 760) return [this.#spoiled(["flushdb", ...this.#pick([[], ["ASYNC"], ["sync"]])])];
     if (kind < 770) return [["multi"], ...several(WRITES, 2), ["reset"], ["select", this.#pick(this.#databases)]];
-    const mistake = this.#rng.below(10) > 0 ? [] : [this.#pick([["multi"], ["nonsense"], ["discard", "x"]])];
+    const mistake =
+      this.#rng.below(10) > 0 ? [] : [this.#pick([["multi"], ["watch", "k"], ["nonsense"], ["discard", "x"]])];
     const end = this.#rng.below(10) > 0 ? [["exec"]] : this.#pick([[["discard"]], [["exec", "x"], ["exec"]]]);
-    return [["multi"], ...several(IN_TRANSACTION, 6), ...mistake, ...several(IN_TRANSACTION, 2), ...end];
+    const watch = this.#rng.below(2) === 0 ? [] : this.#watch();
+    return [...watch, ["multi"], ...several(IN_TRANSACTION, 6), ...mistake, ...several(IN_TRANSACTION, 2), ...end];
+  }
+
+  /** No WATCH is refused, because that fails the transaction on purpose. */
+  #watch(): Command[] {
+    const [key, other] = [this.key(), this.key()];
+    const between = this.#pick([
+      [],
+      [["get", key]],
+      [["del", key]],
+      [["getdel", key]],
+      [["persist", key]],
+      [["setnx", key, "v"]],
+      [["incr", key]],
+      [["hset", key, "f", "v"]],
+      [["rename", key, this.key()]],
+      [["renamenx", this.key(), other]],
+      [
+        ["set", key, "v"],
+        ["del", key],
+      ],
+      [["set", key, "v"], ["unwatch"]],
+      [
+        ["select", this.#pick(this.#databases)],
+        ["set", key, "v"],
+      ],
+    ]);
+    return [["watch", key, other], ...between];
   }
 
   #command(templates: typeof READS): Command {
@@ -219,6 +261,8 @@ export class RandomCommands {
     const past = ["0", "-1", "-9223372036854775808"];
     const words: Readonly<Record<string, () => string>> = {
       KEY: () => this.key(),
+      SCRIPT: () => SCRIPT,
+      SHA: () => createHash("sha1").update(SCRIPT).digest("hex"),
       STRING: () => keyOf("s:"),
       HASH: () => keyOf("h:"),
       SET: () => keyOf("m:"),
@@ -245,6 +289,7 @@ export class RandomCommands {
 }
 
 const CHOICES: Readonly<Record<string, readonly string[]>> = {
+  CALL: ["STRING,get", "STRING,incrby,INTEGER", "STRING,set,VALUE", "HASH,hmget,FIELD+", "SET,sadd,VALUE+", "KEY,type"],
   JUNK: ["junk", "Junk", "nx", "with space"],
   SETTING: ["nx", "XX", "get", "keepttl", "persist", "ex,SECONDS", "Px,MS", "exat,TIME", "pxat,TIME_MS"],
   CONDITION: ["nx", "XX", "gt", "lt"],
