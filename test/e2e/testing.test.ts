@@ -8,7 +8,7 @@ import { startCluster, type TestCluster, type TestDevice } from "../../src/testi
 const records = { "members/": setOf(z.string()), "team/": map({ title: z.string() }), "open/": z.int() };
 const rightsIn = (bucket: string): string[] => [`write:${bucket}/team/{sub in members/}/`, `write:${bucket}/open/`];
 const app = defineApp({
-  buckets: { work: { records }, homed: { records } , groups: {} },
+  buckets: { work: { records }, homed: { records }, groups: {} },
   homes: { west: { regions: ["us=1", "ap=1"], buckets: ["homed"], shards: 2 } },
   roles: { member: [...rightsIn("work"), ...rightsIn("homed"), "write:groups/{groups}/"] },
   issuers: { login: { url: "https://login.example.com/", audiences: ["work"], roles: ["member"] } },
