@@ -11,7 +11,7 @@ import { type ServedIssuer, serveTrialIssuer } from "../../src/cli/demo/trial-is
 import { freePorts, RealCluster } from "./cluster.ts";
 import { starlingWith } from "./command.ts";
 
-// Runs the examples of docs/start/first-application.md and docs/build/declaration.md as a reader would, one after the other in one
+// Runs the examples of the README, docs/start/first-application.md and docs/build/declaration.md as a reader would, each page as one
 // program. Also runs the Python program of docs/build/http.md.
 
 const ROOT = fileURLToPath(new URL("../..", import.meta.url));
@@ -92,13 +92,15 @@ async function bundle(input: string): Promise<string> {
   return file;
 }
 
-test("the examples of the tutorial and of the declaration's guide compile, and print what their comments say", async () => {
+test("the examples of the README, the tutorial and the declaration's guide compile, and print what their comments say", async () => {
   const render = `import { renderToString } from "react-dom/server";\nconsole.log(renderToString(<Shelf />)); // <p>One moment …</p>\n`;
   // The guide's later examples are fragments.
   const [guide = ""] = read("docs/build/declaration.md").split("## Rename a field");
   const projects = [
     writeProject("tutorial", read("docs/start/first-application.md"), render),
     writeProject("guide", guide),
+    // The README's program has its declaration in the same file.
+    writeProject("readme", `\`\`\`ts\nexport default {};\n\`\`\`\n${read("README.md")}`),
   ];
   expect(typeErrors()).toBe("");
   for (const { config, source } of projects) {
