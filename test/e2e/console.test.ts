@@ -4,6 +4,7 @@ import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import type { Browser, Page } from "playwright-core";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
+import { LEVEL_KNOWN } from "../../src/core/kernel/features.ts";
 import { CHROMIUM, openBrowser, violationsOf } from "./browser.ts";
 import { RealCluster, until } from "./cluster.ts";
 import { ALL_SECURED, browsing } from "./secured.ts";
@@ -185,6 +186,12 @@ describe.skipIf(CHROMIUM === "")("the console in a browser (skipped without chro
     await page.getByRole("button", { name: "Check again" }).click();
     await expect.poll(main, SLOW).toContain("Checked 1 record against its schema: none is invalid.");
     await fetch(schema, { method: "DELETE" });
+  });
+
+  test("the list of nodes shows each node's version and highest feature level", async () => {
+    await open("us", "#/nodes");
+    const name = new RegExp(String.raw`^\d+\.\d+\.\d+\S* supports level ${LEVEL_KNOWN}$`);
+    await expect.poll(() => page.getByRole("cell", { name }).count(), SLOW).toBe(cluster.nodes.length);
   });
 
   test("each node shows the last hour of all nodes", async () => {

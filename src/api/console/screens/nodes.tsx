@@ -1,5 +1,5 @@
 import { useState } from "preact/hooks";
-import { send, usePolled, type Watched } from "../node.ts";
+import { send, usePolled, usePolledUntilRefused, type Watched } from "../node.ts";
 import { Ago, grouped, Table, Terminal, Waiting } from "../parts.tsx";
 import { type Cut, cutsOf, pairName } from "../region-cuts.ts";
 import type { NodeView, Status } from "../response-types.ts";
@@ -15,6 +15,9 @@ const ORDER = ["dead", "suspect", "unknown", "left", "alive"];
 /** The nodes screen: each node's state and replication lag, reachability between regions, and this node's health checks. */
 export function Nodes({ status }: { status: Watched<Status> }) {
   const { data } = status;
+  // The first two releases have the same version and no build id. Only their feature levels tell them apart.
+  const members = usePolledUntilRefused("/cluster/upgrade", 5000).data?.nodes;
+  const levelOf = (node: NodeView): number | undefined => members?.find(({ id }) => id === node.id)?.protocol.max;
   if (!data) return <Waiting problem={status.problem} />;
   const nodes = data.nodes.toSorted((a, b) => ORDER.indexOf(a.state) - ORDER.indexOf(b.state));
   return (
@@ -40,7 +43,7 @@ export function Nodes({ status }: { status: Watched<Status> }) {
         label="Nodes"
       >
         {nodes.map((node) => (
-          <Row key={node.id} node={node} again={status.refresh} />
+          <Row key={node.id} node={node} level={levelOf(node)} again={status.refresh} />
         ))}
       </Table>
       <p class="quiet">
@@ -67,7 +70,7 @@ export function Nodes({ status }: { status: Watched<Status> }) {
   );
 }
 
-function Row({ node, again }: { node: NodeView; again: () => void }) {
+function Row({ node, level, again }: { node: NodeView; level: number | undefined; again: () => void }) {
   const data = dataOf(node);
   const { id, region, state, since, accusers, lag, rttMs } = node;
   return (
@@ -101,7 +104,10 @@ function Row({ node, again }: { node: NodeView; again: () => void }) {
       <td class="number">{lag?.to == null ? "–" : grouped(lag.to)}</td>
       <td class="number">{lag?.from == null ? "–" : grouped(lag.from)}</td>
       <td class="number">{node.self || rttMs === null ? "–" : `${rttMs.toFixed(1)} ms`}</td>
-      <td>{node.version ?? "–"}</td>
+      <td>
+        {node.version ?? "–"}
+        {level !== undefined && <div class="quiet">supports level {level}</div>}
+      </td>
       <td>{node.memberState !== null && <Maintenance node={node} again={again} />}</td>
     </tr>
   );
