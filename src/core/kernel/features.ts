@@ -126,11 +126,11 @@ export const FEATURES = {
    *  once there are about 20 to 40 writers. */
   shortTokens: 4,
 
-  /** [Exact deletes of counters](docs/operate/upgrade.md#deletes-of-counters), and a `Starling-Context` that stays
+  /** [Exact deletes of counters](CHANGELOG.md#deletes-of-counters), and a `Starling-Context` that stays
    *  valid when its bucket [moves](docs/operate/shards.md#moving-a-bucket). Below this level, such a context gets 400
    *  `bad-context`. */
   valueIds: 5,
-  /** [Offline edits that name their values](docs/operate/upgrade.md#offline-clients), and so keep their meaning through
+  /** [Offline edits that name their values](CHANGELOG.md#offline-clients), and so keep their meaning through
    *  moves, network partitions and restores. */
   namedEdits: 5,
   /** Counters [fold their old counts](docs/concepts/types.md#old-counts-are-folded). */

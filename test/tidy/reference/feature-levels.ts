@@ -18,6 +18,7 @@ function descriptionOf(feature: string, source: string): string {
   return comment
     .replaceAll(/\n +\* +/g, " ")
     .replaceAll("](docs/", "](../")
+    .replaceAll("](CHANGELOG.md", "](../../CHANGELOG.md")
     .trim();
 }
 
