@@ -40,6 +40,7 @@ const FOR_TESTS = [
   "fast-check",
   "pg",
   "playwright-core",
+  "publint",
   "s3rver",
   "vitest",
 ];

@@ -17,7 +17,7 @@ export const IS_PACKAGE_BUILD: boolean = import.meta.dirname === join(PACKAGE_RO
 /** Written beside the built code (bin/build-id.mjs). Missing if nothing was built, or if the sources have no git history. */
 const buildId = join(import.meta.dirname, "build-id");
 
-/** The release from package.json, and the build: `0.1.0+20261231.1a2b3c4`. The part after the `+` doesn't make a version older or
+/** The release from package.json, and the build: `0.2.0+20270105.1a2b3c4`. The part after the `+` doesn't make a version older or
  *  newer. */
 export const VERSION: string = [
   JSON.parse(readFileSync(manifest, "utf8")).version,

@@ -290,6 +290,17 @@ describe("lists that are written several times name the same", () => {
   const lacks = (path: string, entries: readonly string[]): string[] =>
     entries.filter((entry) => !byPath.get(path)?.text.includes(entry)).map((entry) => `${path}: ${entry.trim()}`);
 
+  it("the lock file, the chart, the changelog and the install commands have the version of package.json", () => {
+    const read = (path: string): string => readFileSync(join(ROOT, path), "utf8");
+    const { version } = JSON.parse(read("package.json")) as { version: string };
+    expect(JSON.parse(read("package-lock.json")).version).toBe(version);
+    expect(read("examples/kubernetes/chart/Chart.yaml")).toContain(`\nappVersion: ${version}\n`);
+    expect(read("CHANGELOG.md")).toContain(`\n## ${version}`);
+    const texts = [...tree.map(({ text }) => text), read("examples/systemd/starling.service")];
+    const tarballs = texts.flatMap((text) => text.match(/starlingdb-[\d.]+tgz/g) ?? []);
+    expect([...new Set(tarballs)]).toEqual([`starlingdb-${version}.tgz`]);
+  });
+
   it("the console and the manual say what each policy shows", () => {
     const lines = POLICY_NAMES.map((name) => `["${name}", "${POLICIES[name].shows}"]`);
     const names = POLICY_NAMES.map((name) => `\`${name}\``);

@@ -1,10 +1,17 @@
 import { type ChildProcess, execFileSync, spawn } from "node:child_process";
+import { createHash } from "node:crypto";
+import { once } from "node:events";
 import { cpSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
+import { createRequire } from "node:module";
+import { connect } from "node:net";
 import { tmpdir } from "node:os";
 import { basename, join } from "node:path";
 import { fileURLToPath } from "node:url";
+import { publint } from "publint";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { IS_FULL_RUN } from "../seed.ts";
+import { deadLinks } from "../tidy/links.ts";
+import { readTree } from "../tidy/tree.ts";
 import { freePorts, until } from "./cluster.ts";
 import { freeBase, startDev } from "./dev-cluster.ts";
 import { packInto } from "./tarball.ts";
@@ -16,6 +23,20 @@ const { version } = JSON.parse(readFileSync(join(ROOT, "package.json"), "utf8"))
 const away = mkdtempSync(join(tmpdir(), "starling-package-"));
 const started: ChildProcess[] = [];
 let tarball = "";
+
+/** What `starlingdb/…` could name in the releases before 0.2.0. */
+const RELEASED_EXPORTS = [
+  ...["package.json", "crdt", "gossip", "gossip/machine"],
+  ...["client", "client/preload", "client/query", "client/react", "client/offline"],
+  ...["legacy", "react", "select", "sign-out", "sqlite", "storage", "test-kit"].map((name) => `client/offline/${name}`),
+];
+
+interface Component {
+  readonly name: string;
+  readonly version?: string;
+  readonly hashes?: readonly { content: string }[];
+  readonly components?: readonly Component[];
+}
 
 function run(cwd: string, command: string, ...args: string[]): string {
   return execFileSync(command, args, { cwd, encoding: "utf8", stdio: ["ignore", "pipe", "pipe"] });
@@ -31,13 +52,38 @@ function installed(name: string, ...args: string[]): string {
 
 const starlingOf = (app: string): string => join(app, "node_modules/.bin/starling");
 
+const packageOf = (app: string): string => join(app, "node_modules/starlingdb");
+
 function filesOf(app: string): string[] {
-  const folder = join(app, "node_modules/starlingdb");
+  const folder = packageOf(app);
   const files = readdirSync(folder, { recursive: true, encoding: "utf8" });
   return files.filter((file) => statSync(join(folder, file)).isFile()).sort();
 }
 
-/** A cluster takes a write in one region and has it in another, and ends as its user asks. */
+/** The Lua engine is a file of its own, which only a script loads. */
+async function expectScript(redisUrl: string): Promise<void> {
+  const { hostname, port } = new URL(redisUrl);
+  const socket = connect(Number(port), hostname).setEncoding("utf8");
+  const words = ["EVAL", "return redis.call('incrby', KEYS[1], 6 * 7)", "1", "hits"];
+  socket.write(`*${words.length}\r\n${words.map((word) => `$${word.length}\r\n${word}\r\n`).join("")}`);
+  expect(await once(socket, "data").finally(() => socket.destroy())).toEqual([":42\r\n"]);
+}
+
+/** The compiler for declarations runs in a thread, which is a file of its own. */
+function expectApply(app: string, url: string): void {
+  const declaration = [
+    'import { defineApp } from "starlingdb/app";',
+    'const rights: string[] = ["read:demo"];',
+    "export default defineApp({ buckets: { demo: {} }, roles: { visitor: rights } });",
+  ];
+  writeFileSync(join(app, "roles.ts"), declaration.join("\n"));
+  run(app, starlingOf(app), "apply", "roles.ts", "--node", url);
+  const { roles } = JSON.parse(run(app, starlingOf(app), "config", "export", "--json", "--node", url));
+  expect(roles).toMatchObject({ visitor: ["read:demo"] });
+}
+
+/** A cluster takes a write in one region and has it in another, runs a script, applies a declaration, and ends as its
+ *  user asks. */
 async function expectCluster(app: string, more: (url: string) => void = () => {}): Promise<void> {
   const ports = String(await freeBase());
   const dev = await startDev(starlingOf(app), ["dev", "--data", join(app, "data"), "--ports", ports], app);
@@ -47,7 +93,9 @@ async function expectCluster(app: string, more: (url: string) => void = () => {}
   expect(put.status).toBe(204);
   const read = async (): Promise<string> => (await fetch(`${ap}/v1/kv/demo/greeting`)).text();
   await until("read at ap", async () => (await read()) === "hello from eu", 60_000);
+  await expectScript(dev.redisUrls[0] ?? "");
   more(eu);
+  expectApply(app, eu);
   dev.child.kill("SIGINT");
   expect(await dev.ended).toBe(0);
 }
@@ -76,13 +124,50 @@ describe("the package", () => {
     const own = files.filter((file) => !file.startsWith("template/"));
     expect(own.filter((file) => /(?:^|\/)(?:test|bench)\/|\.test|\.map$/.test(file))).toEqual([]);
     expect(files).toContain("dist/package/lines/main.js.json");
-    const folder = join(app, "node_modules/starlingdb");
+    const folder = packageOf(app);
     // A path of the machine that packed it would work nowhere else.
     const told = files.filter((file) => readFileSync(join(folder, file)).includes(ROOT));
     expect(told).toEqual([]);
     const notices = readFileSync(join(folder, "dist/package/NOTICES.txt"), "utf8");
     for (const work of ["GeoNames", "llhttp", "\nsqlite3 ", "\nzod ", "\nhono ", "\n@aws-sdk/nested-clients "])
       expect(notices).toContain(work);
+  });
+
+  it("is accepted by publint, without warnings", async () => {
+    const pack = { tarball: new Uint8Array(readFileSync(tarball)).buffer };
+    expect((await publint({ pack, level: "warning" })).messages).toEqual([]);
+  });
+
+  it("resolves each path that a release has exported, for import and for require", () => {
+    const names = RELEASED_EXPORTS.map((name) => `starlingdb/${name}`);
+    const script = `for (const name of ${JSON.stringify(names)}) console.log(import.meta.resolve(name))`;
+    const imported = run(app, process.execPath, "--input-type=module", "--eval", script).trim().split("\n");
+    const required = names.map((name) => createRequire(join(app, "program.cjs")).resolve(name));
+    expect(imported.map((url) => fileURLToPath(url))).toEqual(required);
+  });
+
+  it("has the manual, whose only dead links lead to source code", () => {
+    const dead = deadLinks(readTree(packageOf(app)), packageOf(app));
+    expect(filesOf(app)).toEqual(expect.arrayContaining(["README.md", "CHANGELOG.md", "SECURITY.md"]));
+    expect(dead.filter((link) => /^(?:README|CHANGELOG|SECURITY)\.md: /.test(link))).toEqual([]);
+    const toSource = /: (?:\.\.\/)+(?:src|crdt|gossip|bin|test|bench|site)\//;
+    expect(dead.filter((link) => link.startsWith("docs/") && !toSource.test(link))).toEqual([]);
+  });
+
+  it("has an SBOM with each package of the notices, and the hash of each compiled file", () => {
+    const read = (file: string): Buffer => readFileSync(join(packageOf(app), "dist/package", file));
+    const { components } = JSON.parse(String(read("sbom.cdx.json"))) as { components: Component[] };
+    const noticed = String(read("NOTICES.txt")).match(/(?<=^-{80}\n\n)\S+ \d\S*/gm) ?? [];
+    // Only the pages have these two.
+    expect(noticed.join()).toMatch(/@codemirror\/view .*preact /);
+    expect(components.map(({ name, version }) => `${name} ${version}`)).toEqual(expect.arrayContaining(noticed));
+    const parts = components.flatMap((component) => component.components ?? []);
+    const compiled = filesOf(app).flatMap((file) => /^dist\/package\/(.*\.(?:wasm|node))$/.exec(file)?.[1] ?? []);
+    expect(compiled).toContain("redis_lua.wasm");
+    for (const file of compiled) {
+      const hash = createHash("sha256").update(read(file)).digest("hex");
+      expect(parts.find(({ name }) => name === file)?.hashes?.[0]?.content, file).toBe(hash);
+    }
   });
 
   it("says its version: package.json's, and the commit that it was built from", () => {
@@ -195,5 +280,6 @@ if (IS_FULL_RUN)
     run(repository, "git", ...author, "commit", "--quiet", "--message", "All of it");
     const app = installed("from-git", `git+file://${repository}`);
     expect(filesOf(app)).toEqual(filesOf(join(away, "app")));
+    expect(run(app, starlingOf(app), "--version").split("+")[0]).toBe(version);
     await expectCluster(app);
   });

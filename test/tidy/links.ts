@@ -13,14 +13,14 @@ interface Link {
 }
 
 /** Links and pictures of these pages whose file, folder or heading is not there, as `page: link`. Other sites are not asked. */
-export function deadLinks(tree: readonly Source[]): string[] {
+export function deadLinks(tree: readonly Source[], root: string = ROOT): string[] {
   const pages = tree.filter(({ path }) => path.endsWith(".md"));
   const anchors = new Map(pages.map((page) => [page.path, anchorsOf(page)]));
   const isAlive = ({ written, file, anchor }: Link): boolean => {
     if (written === "" || written.startsWith("/") || file.startsWith("..")) return false;
     // Only pages have anchors that outlast an edit.
     if (anchor !== undefined) return anchors.get(file)?.includes(anchor) ?? false;
-    return anchors.has(file) || existsSync(join(ROOT, file));
+    return anchors.has(file) || existsSync(join(root, file));
   };
   return pages.flatMap((page) =>
     linksOf(page)

@@ -254,6 +254,7 @@ export const PACKAGES: Readonly<Record<string, Package>> = {
     ],
   },
   "playwright-core": { why: "Drives the installed Chromium", where: ["test/e2e"] },
+  publint: { why: "Checks the tarball's exports and types", where: ["test/e2e/package.test.ts"] },
   "react-dom": {
     why: "What the example applications are written for",
     where: ["examples", "test/client", "test/e2e/dashboard.child.ts"],

@@ -73,7 +73,7 @@ export function runCommand(): Command {
     command,
     ["what would happen", "upgrade run --with ./upgrade.sh --dry-run"],
     ["packages on machines that SSH reaches", `upgrade run --with 'ssh "$UPGRADE_HOST" sudo ./install-and-restart.sh'`],
-    ["continue an interrupted upgrade", "upgrade run --with ./upgrade.sh --to 0.1.0+20261231.1a2b3c4"],
+    ["continue an interrupted upgrade", "upgrade run --with ./upgrade.sh --to 0.2.0+20270105.1a2b3c4"],
   );
 }
 
