@@ -2,13 +2,14 @@ import { execFile, spawn } from "node:child_process";
 import { existsSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { promisify } from "node:util";
+import { ClientLoops } from "./client-loops.ts";
 import { peakBytesOf } from "./cost.ts";
 import { REGION, settle } from "./home-cluster.ts";
 import { type Figure, machineLine, percentile, type Report } from "./machine.ts";
 import { answers, cpuSecondsOf, Member, sleep, somePort, until } from "./member.ts";
 import { type BenchNode, importStored, MAIN, sumOf, withNodes } from "./nodes.ts";
 import { planOf, progress, UsageError } from "./plan.ts";
-import { BUCKET, connectStarling, putNewKeys } from "./starling.ts";
+import { BUCKET, putNewKeys, type StarlingClient } from "./starling.ts";
 import { newKey, newValue, Session } from "./workloads.ts";
 
 // Question: how long does a new node take to copy all records of a large node, and what do that node's clients notice?
@@ -76,6 +77,7 @@ async function copyFrom(old: BenchNode): Promise<Figure[]> {
     // A write that failed may have been stored.
     if (held < expected || held > expected + failures) throw new Error(`it has ${held} records, not ${expected}`);
     return [
+      { name: "records copied in a minute", value: 1_000 * Math.round((0.06 * records) / equalSeconds), unit: "" },
       { name: "time until the new node is ready", value: readySeconds, unit: "s" },
       { name: "time until both nodes have all records, and equal digests", value: equalSeconds, unit: "s" },
       { name: "records of the old node", value: records, unit: "" },
@@ -139,32 +141,25 @@ async function untilReady({ url }: Member): Promise<void> {
 class Writers {
   readonly latenciesMs: number[] = [];
   failures = 0;
-  readonly #writing: Promise<void>[];
-  #isStopped = false;
+  readonly #loops: ClientLoops;
 
   constructor(url: string) {
-    this.#writing = Array.from({ length: WRITERS }, async () => {
-      while (!this.#isStopped) await this.#write(url).catch((error) => this.#fail(error));
-    });
+    this.#loops = new ClientLoops(
+      Array.from({ length: WRITERS }, () => url),
+      (client) => this.#write(client),
+      (error) => this.#fail(error),
+    );
   }
 
-  async stop(): Promise<void> {
-    this.#isStopped = true;
-    await Promise.all(this.#writing);
+  stop(): Promise<void> {
+    return this.#loops.stop();
   }
 
-  async #write(url: string): Promise<void> {
-    const client = await connectStarling(url);
-    try {
-      while (!this.#isStopped) {
-        const sentMs = performance.now();
-        await client.put(newKey(), newValue());
-        this.latenciesMs.push(performance.now() - sentMs);
-        await sleep(Math.max(0, sentMs + WRITE_EVERY_MS - performance.now()));
-      }
-    } finally {
-      client.close();
-    }
+  async #write(client: StarlingClient): Promise<void> {
+    const sentMs = performance.now();
+    await client.put(newKey(), newValue());
+    this.latenciesMs.push(performance.now() - sentMs);
+    await sleep(Math.max(0, sentMs + WRITE_EVERY_MS - performance.now()));
   }
 
   async #fail(error: unknown): Promise<void> {

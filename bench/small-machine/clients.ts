@@ -1,6 +1,7 @@
+import { ClientLoops } from "../client-loops.ts";
 import { type Member, sleep } from "../member.ts";
 import { progress } from "../plan.ts";
-import { connectStarling, type StarlingClient } from "../starling.ts";
+import type { StarlingClient } from "../starling.ts";
 import { newKey, newValue, storedKey } from "../workloads.ts";
 
 // Clients that read and write as fast as the nodes respond, and count what happens.
@@ -17,30 +18,20 @@ export class Clients {
   /** New records that were acknowledged. */
   added = 0;
   readonly #records: number;
-  readonly #running: Promise<void>[];
-  #isStopped = false;
+  readonly #loops: ClientLoops;
 
   /** Spreads `count` clients over the nodes. @param records how many records were imported */
   constructor(nodes: readonly Member[], count: number, records: number) {
     this.#records = records;
-    this.#running = Array.from({ length: count }, async (_, i) => {
-      const { url } = nodes[i % nodes.length] as Member;
-      while (!this.#isStopped) await this.#connectAndSend(url).catch((error) => this.#fail(error));
-    });
+    this.#loops = new ClientLoops(
+      Array.from({ length: count }, (_, i) => (nodes[i % nodes.length] as Member).url),
+      (client) => this.#send(client),
+      (error) => this.#fail(error),
+    );
   }
 
-  async stop(): Promise<void> {
-    this.#isStopped = true;
-    await Promise.all(this.#running);
-  }
-
-  async #connectAndSend(url: string): Promise<void> {
-    const client = await connectStarling(url);
-    try {
-      for (; !this.#isStopped; this.succeeded++) await this.#send(client);
-    } finally {
-      client.close();
-    }
+  stop(): Promise<void> {
+    return this.#loops.stop();
   }
 
   async #send(client: StarlingClient): Promise<void> {
@@ -52,6 +43,7 @@ export class Clients {
       await client.put(newKey(), newValue());
       this.added += 1;
     }
+    this.succeeded += 1;
   }
 
   async #fail(error: unknown): Promise<void> {
