@@ -6,7 +6,7 @@ import { LAYOUT } from "../src/replica/replica.ts";
 import { loadVectors } from "../src/replica/rows/stored-vectors.ts";
 import { openSqliteStore } from "../src/storage/sqlite/store.ts";
 import { commitOf } from "../src/storage/store.ts";
-import { type Figure, machineLine, median, type Report } from "./machine.ts";
+import { type Figure, machineLine, median, type Report, rounded } from "./machine.ts";
 import { answers, cpuSecondsOf, sleep, until } from "./member.ts";
 import { type BenchNode, importStored, sumOf, withNodes } from "./nodes.ts";
 import { openLoop } from "./open-loop.ts";
@@ -15,7 +15,7 @@ import { planOf, progress, UsageError } from "./plan.ts";
 // Question: does a cluster whose nodes have restarted for years cost more than a new one with the same records?
 // Peer: the same nodes before their disks are made old. A past run leaves only its entries in the vectors and floors, once its values
 // are replaced and its log is cut. So the benchmark adds such entries to the stopped nodes.
-// Run: npm run -s bench -- aging [--runs 26000] [--stored 200000] [--nodes 3]
+// Run: npm run -s bench -- aging [--runs 26000] [--stored 50000] [--nodes 3]
 
 const SIZE = planOf("aging").sizes;
 const NAMES = Array.from({ length: SIZE.nodes }, (_, at) => `starling-${at}`);
@@ -54,6 +54,9 @@ export async function run(): Promise<Report> {
       `a start: the median processor time of ${SIZE.starts} starts of one node, until it is ready`,
       `requests: ${REQUESTS_PER_SECOND} a second for ${SIZE.seconds} s after as long a warm-up, half PUT, half GET`,
     ],
+    setup:
+      `The ${SIZE.nodes} nodes held ${rounded(SIZE.stored)} records, and got ${rounded(SIZE.runs)} past runs. ` +
+      `They served ${REQUESTS_PER_SECOND} requests a second for ${SIZE.seconds} s, after a warm-up of the same length.`,
     figures: figuresOf(young, old),
   };
 }

@@ -22,7 +22,7 @@ const SETTLE_SECONDS = [11, 1] as const;
 export const CATALOG = {
   wan: {
     sizes: {
-      seconds: [25, 1],
+      seconds: [15, 1],
       faultSeconds: [10, 1],
       faultRegions: [2, 1],
       perSecond: [5, 3],
@@ -31,7 +31,12 @@ export const CATALOG = {
     },
     options: { publish: SWITCH },
   },
-  import: { sizes: { rounds: [3, 1], recordsMax: [1_000_000, 10_000] } },
+  failover: { sizes: { seconds: [10, 1], perSecond: [20, 6], warmUp: [1_000, 10] } },
+  scaling: {
+    // A node flushes every 10 s, so `seconds` is a multiple of that.
+    sizes: { nodes: [9, 4], perSecond: [200, 20], seconds: [20, 1], leadSeconds: [10, 1], warmUp: [8_000, 50] },
+  },
+  import: { sizes: { rounds: [1, 1], recordsMax: [1_000_000, 10_000] } },
   http: {
     sizes: {
       stored: WARM_UP,
@@ -49,6 +54,8 @@ export const CATALOG = {
       requests: [20_000, 2_000],
       turnSeconds: [2, 1],
       turns: [4, 1],
+      // Each of these turns waits for two flushes.
+      limiterTurns: [1, 1],
       settleSeconds: SETTLE_SECONDS,
     },
   },
@@ -79,9 +86,9 @@ export const CATALOG = {
   },
   quorum: { sizes: { seconds: [120, 6], warmUp: [3_000, 300] } },
   aging: {
-    sizes: { runs: [26_000, 1_000], stored: [200_000, 2_000], nodes: [3, 3], starts: [3, 1], seconds: [60, 2] },
+    sizes: { runs: [26_000, 1_000], stored: [50_000, 2_000], nodes: [3, 3], starts: [3, 1], seconds: [15, 2] },
   },
-  join: { sizes: { records: [10_000_000, 10_000], warmUp: [10_000, 200] }, options: { data: TEXT } },
+  join: { sizes: { records: [400_000, 10_000], warmUp: [10_000, 200] }, options: { data: TEXT } },
   "small-machine": {
     sizes: {
       records: [1_000_000, 10_000],
@@ -143,10 +150,10 @@ export const CATALOG = {
       warmUp: [50_000, 2_000],
       seconds: [4, 1],
       kills: [5, 1],
-      certificates: [500_000, 5_000],
-      lookups: [1_000, 100],
     },
   },
+  "key-server": { sizes: { certificates: [100_000, 1_000], lookups: [3_000, 50] } },
+  "small-objects": { sizes: { perSecond: [1_000, 100], seconds: [5, 1], warmUp: [10_000, 100] } },
   objects: {
     sizes: { uploadMb: [10_000, 100], objects: [1_000_000, 10_000], seconds: [4, 1] },
     options: { only: TEXT },
@@ -174,6 +181,24 @@ export const CATALOG = {
     argument: "CHECKOUT",
   },
 } as const satisfies Record<string, Entry>;
+
+/** The benchmarks that have a table in the manual, the most important first. `figures` runs them with their full sizes,
+ *  which are chosen so that all together take about 24 minutes on two cores. */
+export const PUBLISHED: readonly BenchName[] = [
+  "http",
+  "failover",
+  "scaling",
+  "join",
+  "key-server",
+  "small-objects",
+  "redis",
+  "visibility",
+  "import",
+  "large",
+  "sizing",
+  "wan",
+  "aging",
+];
 
 export type BenchName = keyof typeof CATALOG;
 export type Sizes<Name extends BenchName> = Readonly<Record<keyof (typeof CATALOG)[Name]["sizes"], number>>;

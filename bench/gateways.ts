@@ -1,18 +1,16 @@
-import { createHash } from "node:crypto";
 import { Agent, get } from "node:http";
 import { setTimeout as sleep } from "node:timers/promises";
 import { warmUp } from "./load.ts";
-import { type Figure, machineLine, percentile, type Report } from "./machine.ts";
+import { type Figure, latencyFigures, machineLine, type Report } from "./machine.ts";
 import { type Member, somePort, until } from "./member.ts";
 import { residentBytesOf } from "./memory.ts";
-import { type BenchNode, importAll, withNodes } from "./nodes.ts";
+import { type BenchNode, withNodes } from "./nodes.ts";
 import { nth, planOf, progress } from "./plan.ts";
 import { wrk } from "./wrk.ts";
 
-// Question: how soon do clients of the service registry hear of a change and of a dead node, what do heartbeats and watches cost, and how
-// long does the key server take to find one certificate among many?
-// Peers: none. Neither Consul nor hockeypuck comes as a package.
-// Run: npm run -s bench -- gateways   (4 minutes; needs Debian's wrk)
+// Question: how soon do clients of the service registry hear of a change and of a dead node, and what do heartbeats and watches cost?
+// Peer: none. Consul doesn't come as a package.
+// Run: npm run -s bench -- gateways   (needs Debian's wrk)
 
 const SIZE = planOf("gateways").sizes;
 
@@ -35,13 +33,6 @@ async function indexOf(url: string): Promise<string> {
   return answer.headers.get("x-consul-index") ?? "";
 }
 
-function spread(name: string, ms: readonly number[], atMost: number): Figure[] {
-  return [
-    { name: `${name}, p50`, value: percentile(ms, 0.5), unit: "ms" },
-    { name: `${name}, p99`, value: percentile(ms, 0.99), unit: "ms", aim: { atMost } },
-  ];
-}
-
 async function acrossRegions(): Promise<Figure[]> {
   progress("watches in another region");
   const web = urlOf("c", "/v1/health/service/web?dc=a");
@@ -53,7 +44,7 @@ async function acrossRegions(): Promise<Figure[]> {
     [index] = await Promise.all([watch, register("a", { Name: "web", Port: port })]);
     ms.push(performance.now() - startedMs);
   }
-  return spread("from a registration to a watch in another region", ms, 100);
+  return latencyFigures("from a registration to a watch in another region", ms, 100);
 }
 
 const megabytesOf = (node: Member): number => residentBytesOf(node) / 1e6;
@@ -115,57 +106,6 @@ async function deaths([node]: readonly BenchNode[]): Promise<Figure> {
   };
 }
 
-/** A certificate with one name. Its signature doesn't hold, which no lookup checks. */
-function certificateOf(n: number): { readonly fingerprint: string; readonly lines: string[] } {
-  const key = Buffer.concat([Buffer.from("045f5e10001b", "hex"), createHash("sha256").update(String(n)).digest()]);
-  const fingerprint = createHash("sha1")
-    .update(Buffer.of(0x99, 0, key.length))
-    .update(key)
-    .digest("hex");
-  const packet = (tag: number, body: Buffer): object => {
-    const value = { $b64: Buffer.concat([Buffer.of(0xc0 | tag, body.length), body]).toString("base64") };
-    return { type: "register", contentType: "application/pgp-keys", value };
-  };
-  const signature = packet(2, Buffer.concat([Buffer.from("04131b08000000000000", "hex"), Buffer.alloc(140, n)]));
-  const name = { packet: packet(13, Buffer.from(`<p${n}@example.org>`)), "own-0": signature };
-  const value = { key: { type: "map", value: { packet: packet(6, key) } }, name: { type: "map", value: name } };
-  const records = [
-    { bucket: "pgp", key: fingerprint, type: "map", value },
-    { bucket: "pgp-index", key: `mail/p${n}@example.org/${fingerprint}`, type: "flag", value: true },
-  ];
-  return { fingerprint, lines: records.map((record) => JSON.stringify(record)) };
-}
-
-async function lookups([node]: readonly BenchNode[]): Promise<Figure[]> {
-  for (let from = 0; from < SIZE.certificates; from += 10_000) {
-    progress(`importing ${SIZE.certificates} certificates: ${from} are stored`);
-    const length = Math.min(10_000, SIZE.certificates - from);
-    await importAll(node as BenchNode, Array.from({ length }, (_, i) => certificateOf(from + i).lines).flat());
-  }
-  progress("lookups");
-  const timeOf = async (search: string): Promise<number> => {
-    const startedMs = performance.now();
-    const answer = await fetch(urlOf("a", `/pks/lookup?op=get&search=${search}`));
-    if (!(await answer.text()).startsWith("-----BEGIN")) throw new Error(`${search}: ${answer.status}`);
-    return performance.now() - startedMs;
-  };
-  const figures: Figure[] = [];
-  // V8 compiles during the first round. Each round asks for other certificates.
-  for (const round of [1, 2]) {
-    const [byFingerprint, byAddress]: [number[], number[]] = [[], []];
-    for (let i = round * SIZE.lookups; i < (round + 1) * SIZE.lookups; i++) {
-      byFingerprint.push(await timeOf(`0x${certificateOf((i * 7_919) % SIZE.certificates).fingerprint}`));
-      byAddress.push(await timeOf(`p${(i * 6_007) % SIZE.certificates}@example.org`));
-    }
-    const among = `among ${SIZE.certificates} certificates, round ${round}`;
-    figures.push(
-      ...spread(`a lookup by fingerprint ${among}`, byFingerprint, 10),
-      ...spread(`a lookup by address ${among}`, byAddress, 10),
-    );
-  }
-  return figures;
-}
-
 export async function run(): Promise<Report> {
   const settings = (name: string): string[] => ["--consul.bind", bindOf(name)];
   const ofRegions = async ([node]: BenchNode[]): Promise<Figure[]> => [
@@ -175,14 +115,12 @@ export async function run(): Promise<Report> {
   ];
   return {
     bench: "gateways",
-    question:
-      "how soon does the service registry tell of changes, and how fast does the key server find a certificate?",
+    question: "how soon does the service registry tell of changes?",
     machine: machineLine(),
     peers: [],
     figures: [
       ...(await withNodes(NAMES, ofRegions, { settings })),
       await withNodes(NAMES, deaths, { settings, region: "eu" }),
-      ...(await withNodes(["a"], lookups, { settings: (name) => ["--hkp.bind", bindOf(name)] })),
     ],
   };
 }

@@ -67,7 +67,7 @@ function restRows(rest: readonly Rest[]): Record<"time" | "memory" | "files" | "
   };
 }
 
-/** For the README and the chart. Less is better in each row. */
+/** For the chart. Less is better in each row. */
 export function summaryOf({ loads, rest }: HttpResults): { names: string[]; rows: Row[] } {
   const row = (title: string, unit: string, of: "p50Ms" | "processorUs"): Row => {
     return { title, unit, values: (loads[title] ?? []).map((outcome) => outcome[of]) };
@@ -103,11 +103,6 @@ export function figuresOf({ loads, rest }: HttpResults): Figure[] {
 function tableOf(names: readonly string[], rows: readonly Row[]): string {
   const cells = rows.map(({ title, unit, values }) => [`${title}: ${unit}`, ...values.map(rounded)]);
   return markdownTable(["one node", ...names], cells);
-}
-
-export function readmeTable(results: HttpResults): string {
-  const { names, rows } = summaryOf(results);
-  return tableOf(names, rows);
 }
 
 /** For docs/reference/benchmarks.md. */

@@ -1,18 +1,11 @@
 import { spawnSync } from "node:child_process";
 import { cpus, totalmem } from "node:os";
-import { fileURLToPath } from "node:url";
 import { UsageError } from "./plan.ts";
 
 /** What figures depend on; printed with each. */
 export function machineLine(): string {
   const [cpu] = cpus();
   return `${cpus().length} × ${cpu?.model.trim() ?? "unknown CPU"}, ${Math.round(totalmem() / 2 ** 30)} GiB, Node ${process.version}, ${process.platform} ${process.arch}`;
-}
-
-export function commitOfCheckout(): string {
-  const args = ["describe", "--always", "--exclude=*", "--dirty= with changes"];
-  const cwd = fileURLToPath(new URL(".", import.meta.url));
-  return spawnSync("git", args, { cwd, encoding: "utf8" }).stdout?.trim() || "unknown";
 }
 
 /** The first line of a program's `--version`. Throws if the program is missing. */
@@ -43,6 +36,14 @@ export interface Figure {
   readonly note?: string;
 }
 
+/** @param atMost the aim for the p99 */
+export function latencyFigures(name: string, ms: readonly number[], atMost: number): Figure[] {
+  return [
+    { name: `${name}, p50`, value: percentile(ms, 0.5), unit: "ms" },
+    { name: `${name}, p99`, value: percentile(ms, 0.99), unit: "ms", aim: { atMost } },
+  ];
+}
+
 export const TOO_FEW_SAMPLES = "--quick: too few samples to judge by";
 
 export interface Report {
@@ -55,6 +56,10 @@ export interface Report {
   readonly warning?: string;
   /** How it was measured, where the figures alone don't say it. */
   readonly method?: readonly string[];
+  /** The sizes of this run, in whole sentences. The manual has them below the table. */
+  readonly setup?: string;
+  /** Markdown that the manual shows instead of a row for each figure. */
+  readonly table?: string;
   readonly figures: readonly Figure[];
 }
 
@@ -82,6 +87,7 @@ export function printReport(report: Report, asJson: boolean): void {
   console.log(`  on ${report.machine}, at commit ${report.commit}`);
   for (const peer of report.peers) console.log(`  beside ${peer}`);
   for (const line of report.method ?? []) console.log(`  ${line}`);
+  if (report.setup) console.log(`  ${report.setup}`);
   const nameLength = Math.max(52, ...report.figures.map(({ name }) => name.length));
   for (const figure of [...report.figures].sort((a, b) => Number(isLost(b)) - Number(isLost(a)))) {
     const { name, value, unit, aim, note } = figure;

@@ -1,78 +1,39 @@
 import { spawnSync } from "node:child_process";
-import { randomBytes } from "node:crypto";
 import { readFileSync } from "node:fs";
 import type { IncomingMessage } from "node:http";
 import { MANIFEST_TYPE } from "../src/storage/blobs/manifest.ts";
 import { type Figure, machineLine, median, percentile, type Report } from "./machine.ts";
-import { answers, sleep, somePort } from "./member.ts";
-import { type BenchNode, importAll, withNodes } from "./nodes.ts";
+import { answers, sleep } from "./member.ts";
+import { type BenchNode, importAll } from "./nodes.ts";
 import { besideMinio } from "./objects-beside-minio.ts";
 import { oneOf, planOf, progress } from "./plan.ts";
 import {
   agent,
   ask,
   beginUpload,
-  CONNECTIONS,
   completeAndCompare,
   PART_MIB,
   paced,
   partsIn,
-  type Send,
   sender,
   sendParts,
   sendPartsApart,
-  signed,
-  textOf,
 } from "./s3-client.ts";
+import { S3_URL, withBox } from "./s3-node.ts";
 import { newKey, newValue, Session } from "./workloads.ts";
 
-// Question: how fast are small and large objects, does an upload delay other writes, does it survive kill -9 in little memory, and how
+// Question: how fast are large objects, does an upload delay other writes, does it survive kill -9 in little memory, and how
 // long does the listing of a large bucket take?
 // Peer: MinIO with one drive, if `minio` is on the PATH.
-// Run: npm run -s bench -- objects [--upload-mb 10000] [--objects 1000000] [--only=small|listing|minio|large]   (Linux; needs that much free disk)
+// Run: npm run -s bench -- objects [--upload-mb 10000] [--objects 1000000] [--only=listing|minio|large]   (Linux; needs that much free disk)
 
 const PLAN = planOf("objects");
 const SIZE = PLAN.sizes;
 const PARTS = Math.ceil((SIZE.uploadMb * 1e6) / (PART_MIB * 2 ** 20));
 const FOLDERS = 100;
-const OURS = `http://127.0.0.1:${somePort(24_000)}`;
 const TURNS = { turns: Math.min(5, SIZE.seconds), smallObjects: 1_000 * SIZE.seconds, parts: Math.min(PARTS, 32) };
-const ONLY = PLAN.texts("only").map((text) => oneOf("only", text, ["small", "listing", "minio", "large"]));
+const ONLY = PLAN.texts("only").map((text) => oneOf("only", text, ["listing", "minio", "large"]));
 const isWanted = (part: string): boolean => ONLY.every((one) => one === part);
-
-async function smallObjects(): Promise<Figure[]> {
-  const [figures, body, count] = [[] as Figure[], randomBytes(1_024), 1_000 * SIZE.seconds];
-  for (const method of ["PUT", "GET"]) {
-    progress(`${method} of small objects`);
-    const all = await Promise.all(
-      Array.from({ length: 3 * count }, (_, n) => signed(method, `${OURS}/box/small/${n}`)),
-    );
-    const send = (n: number): Promise<IncomingMessage> => (all[n] as Send)(method === "PUT" ? body : undefined);
-    const left = all.slice(0, count).keys();
-    await Promise.all(
-      Array.from({ length: CONNECTIONS }, async () => {
-        for (const n of left) await textOf(await send(n));
-      }),
-    );
-    const round = (from: number): Promise<number[]> =>
-      paced(
-        1_000,
-        (n) => n === count,
-        (n) => send(from + n),
-      );
-    // V8 still compiles during the first round.
-    const [early, ms] = [await round(count), await round(2 * count)];
-    const note = `p50 ${median(ms).toFixed(1)} ms, p99 ${percentile(ms, 0.99).toFixed(1)} ms; longest of the round before ${Math.max(...early).toFixed(0)} ms`;
-    figures.push({
-      name: `${method} at 1,000 a second, longest`,
-      value: Math.max(...ms),
-      unit: "ms",
-      note,
-      aim: { atMost: 50 },
-    });
-  }
-  return figures;
-}
 
 /** The p99 of small writes alone and beside these parts, in turns, because a disk has moods. `up` is in MiB a second. */
 async function writesBeside(
@@ -102,7 +63,7 @@ async function writesBeside(
 async function largeObject(node: BenchNode): Promise<Figure[]> {
   const peakMb = (): number =>
     Number(/VmHWM:\s*(\d+)/.exec(readFileSync(`/proc/${node.pid}/status`, "utf8"))?.[1]) * 0.001024;
-  const [upload, half] = [await beginUpload(`${OURS}/box/large`), PARTS >> 1];
+  const [upload, half] = [await beginUpload(`${S3_URL}/box/large`), PARTS >> 1];
   const { alone, beside, up } = await writesBeside(node, upload, half);
   const broken = sendParts(upload, half + 1, half + 1).catch(() => {});
   await sleep(50);
@@ -157,7 +118,7 @@ async function listing(node: BenchNode): Promise<Figure> {
   const ms: number[] = [];
   for (let round = 0; round < 5; round++) {
     const startedMs = performance.now();
-    const folders = (await ask("GET", `${OURS}/box?list-type=2&delimiter=/`)).match(/<Prefix>f/g)?.length;
+    const folders = (await ask("GET", `${S3_URL}/box?list-type=2&delimiter=/`)).match(/<Prefix>f/g)?.length;
     if (folders !== FOLDERS) throw new Error(`the listing has ${folders} folders`);
     ms.push(performance.now() - startedMs);
   }
@@ -170,16 +131,9 @@ async function listing(node: BenchNode): Promise<Figure> {
   };
 }
 
-function withBox<T>(measure: (node: BenchNode) => Promise<T>): Promise<T> {
-  const prepared = ([node]: BenchNode[]): Promise<T> =>
-    ask("PUT", `${OURS}/box`).then(() => measure(node as BenchNode));
-  return withNodes(["a"], prepared, { settings: () => ["--s3.bind", new URL(OURS).host] });
-}
-
 export async function run(): Promise<Report> {
   const peer = spawnSync("minio", ["--version"], { encoding: "utf8" }).stdout?.split("\n")[0];
   const figures = [
-    ...(isWanted("small") ? await withBox(smallObjects) : []),
     ...(isWanted("listing") ? [await withBox(listing)] : []),
     ...(peer && isWanted("minio") ? await besideMinio(TURNS) : []),
     ...(isWanted("large") ? await withBox(largeObject) : []),

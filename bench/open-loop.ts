@@ -47,22 +47,38 @@ class Client {
   }
 }
 
-/** Sends each request at its time, whether those before were answered or not. Latencies in ms, from when each was due, so that
- *  one that had to wait counts in full; Infinity for a failure. */
+/** Starts each request at its time, whether the earlier ones have ended or not. A request gets the time at which it was
+ *  due, so that its latency can include the wait. The first request that fails ends the load. */
+export async function atRate<T>(
+  perSecond: number,
+  isOver: (n: number) => boolean,
+  send: (n: number, dueMs: number) => Promise<T>,
+): Promise<T[]> {
+  const startMs = performance.now();
+  const running: Promise<T>[] = [];
+  let hasFailed = false;
+  for (let n = 0; !hasFailed && !isOver(n); n++) {
+    const dueMs = startMs + (1_000 * n) / perSecond;
+    if (dueMs > performance.now()) await sleep(dueMs - performance.now());
+    const sent = send(n, dueMs);
+    sent.catch(() => {
+      hasFailed = true;
+    });
+    running.push(sent);
+  }
+  return Promise.all(running);
+}
+
+/** Returns the latencies in ms, from when each request was due, and Infinity for a failure. */
 export async function openLoop({ urls, perSecond, seconds }: OpenLoop): Promise<number[]> {
   const agent = new Agent({ keepAlive: true });
   const clients = urls.map((url) => new Client(agent, url));
-  const startMs = performance.now();
-  const running: Promise<number>[] = [];
-  for (let n = 0; n < seconds * perSecond; n++) {
-    const dueMs = startMs + (1000 * n) / perSecond;
-    const waitMs = dueMs - performance.now();
-    if (waitMs > 0) await sleep(waitMs);
+  const send = async (n: number, dueMs: number): Promise<number> => {
     const client = clients[(n >> 1) % clients.length] as Client;
-    const asked = n % 2 === 0 ? client.put() : client.get();
-    running.push(asked.then((ok) => (ok ? performance.now() - dueMs : Number.POSITIVE_INFINITY)));
-  }
-  const latenciesMs = await Promise.all(running);
+    const isOk = await (n % 2 === 0 ? client.put() : client.get());
+    return isOk ? performance.now() - dueMs : Number.POSITIVE_INFINITY;
+  };
+  const latenciesMs = await atRate(perSecond, (n) => n >= seconds * perSecond, send);
   agent.destroy();
   return latenciesMs;
 }

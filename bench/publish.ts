@@ -1,26 +1,24 @@
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { fileURLToPath } from "node:url";
 import { parseArgs } from "node:util";
 import { chartOf } from "./chart.ts";
-import { type HttpReport, manualTables, readmeTable } from "./http-report.ts";
+import { ROOT } from "./checkout.ts";
+import { type HttpReport, manualTables } from "./http-report.ts";
 import { type Figure, markdownTable, type Report, rounded } from "./machine.ts";
 import { progress, UsageError } from "./plan.ts";
 import { wanChartOf } from "./wan/chart.ts";
 import { type WanReport, wanTables } from "./wan/report.ts";
 
-// `chart REPORT.json… [--root DIRECTORY]` writes reports into the manual. Reports of `http` and `wan` also give a chart,
-// and one of `http` gives the README's table.
+// `chart REPORT.json… [--root DIRECTORY]` writes reports into the manual. Reports of `http` and `wan` also give a chart.
 // The place of a benchmark in a page is between the comments <!-- NAME --> and <!-- end -->.
 
 const MANUAL = "docs/reference/benchmarks.md";
-const README = "README.md";
 const CHART = "docs/images/requests.svg";
 const WAN_CHART = "docs/images/three-regions.svg";
 
 export function publish(args: string[]): void {
   const { files, root } = parse(args);
-  publishReports(files.map(read), root);
+  publishReports(files.map(readReport), root);
 }
 
 /** @param root left out: this checkout */
@@ -28,20 +26,17 @@ export function publishReports(reports: readonly Report[], root?: string): void 
   const quick = reports.find(({ warning }) => warning);
   if (quick && root === undefined)
     throw new UsageError(`the report of ${quick.bench} is not for the manual (${quick.warning}): name another --root`);
-  const pathOf = (page: string): string => join(root ?? fileURLToPath(new URL("../..", import.meta.url)), page);
-  const [manual = "", readme = ""] = [MANUAL, README].map((page) => readText(pathOf(page)));
+  const pathOf = (page: string): string => join(root ?? ROOT, page);
+  const manual = readText(pathOf(MANUAL));
   const homeless = reports.find(({ bench }) => !placeOf(bench).test(manual));
   if (homeless) throw new UsageError(`${MANUAL} has no comments <!-- ${homeless.bench} --> and <!-- end -->`);
   const filled = reports.reduce((text, report) => text.replace(placeOf(report.bench), () => forManual(report)), manual);
   writeFileSync(pathOf(MANUAL), filled);
   const http = reports.find(isHttp);
-  if (http) {
-    writeFileSync(pathOf(CHART), chartOf(http));
-    writeFileSync(pathOf(README), readme.replace(placeOf("http"), `\n${readmeTable(http.results)}\n\n`));
-  }
+  if (http) writeFileSync(pathOf(CHART), chartOf(http));
   const wan = reports.find(isWan);
   if (wan) writeFileSync(pathOf(WAN_CHART), wanChartOf(wan));
-  progress(`the pages have the figures of ${reports.map(({ bench }) => bench).join(", ")}`);
+  progress(`the manual has the figures of ${reports.map(({ bench }) => bench).join(", ")}`);
 }
 
 const isHttp = (report: Report): report is HttpReport => report.bench === "http";
@@ -53,7 +48,8 @@ function tablesOf(report: Report): string {
   if (isHttp(report)) return manualTables(report.results);
   if (isWan(report)) return wanTables(report.results);
   const rows = report.figures.map((figure) => [figure.name, withUnit(figure)]);
-  return markdownTable(["what is measured", "result"], rows);
+  const table = report.table ?? markdownTable(["what is measured", "result"], rows);
+  return report.setup ? `${table}\n\n${report.setup}` : table;
 }
 
 function forManual(report: Report): string {
@@ -80,10 +76,10 @@ function readText(file: string): string {
   }
 }
 
-function read(file: string): Report {
+export function readReport(file: string): Report {
   try {
     const report: Report = JSON.parse(readFileSync(file, "utf8"));
-    if (!/^\w+$/.test(report.bench) || !report.commit || !report.figures?.length)
+    if (!/^[\w-]+$/.test(report.bench) || !report.commit || !report.figures?.length)
       throw new Error("it lacks a name, a commit or figures");
     return report;
   } catch (error) {

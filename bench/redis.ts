@@ -140,7 +140,10 @@ export async function run(): Promise<Report> {
             [overHttp("HTTP from the client library", second, false), overHttp("plain HTTP", third, true)],
           ).then(async (some) => [
             ...some,
-            ...(await compareLimiters({ name: "Starling", processes: [first] }, port, SIZE)),
+            ...(await compareLimiters({ name: "Starling", processes: [first] }, port, {
+              ...SIZE,
+              turns: SIZE.limiterTurns,
+            })),
           ]),
         ),
       ),

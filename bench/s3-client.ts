@@ -4,9 +4,9 @@ import { Agent, type IncomingMessage, request } from "node:http";
 import { isMainThread, parentPort, Worker, workerData } from "node:worker_threads";
 import { AwsV4Signer } from "aws4fetch";
 import { CHUNK_BYTES } from "../src/storage/blobs/manifest.ts";
-import { sleep } from "./member.ts";
+import { atRate } from "./open-loop.ts";
 
-// A lean client of S3, for objects.ts.
+// A lean client of S3, for the benchmarks of objects.
 
 export const PART_MIB = 16;
 export const CONNECTIONS = 32;
@@ -40,22 +40,15 @@ export const ask = async (method: string, url: string, body?: Uint8Array | strin
   textOf(await (await signed(method, url))(body));
 
 /** Latencies from the time when each request was due. */
-export async function paced(
+export function paced(
   perSecond: number,
   isOver: (n: number) => boolean,
   send: (n: number) => Promise<IncomingMessage>,
 ): Promise<number[]> {
-  const [startMs, running] = [performance.now(), [] as Promise<number>[]];
-  for (let n = 0; !isOver(n); n++) {
-    const dueMs = startMs + (1_000 * n) / perSecond;
-    if (dueMs > performance.now()) await sleep(dueMs - performance.now());
-    running.push(
-      send(n)
-        .then(textOf)
-        .then(() => performance.now() - dueMs),
-    );
-  }
-  return Promise.all(running);
+  return atRate(perSecond, isOver, async (n, dueMs) => {
+    await textOf(await send(n));
+    return performance.now() - dueMs;
+  });
 }
 
 /** Looks random, and is the same in each thread. */

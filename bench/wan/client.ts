@@ -34,7 +34,7 @@ interface Operation {
   isOver: boolean;
 }
 
-const valueFor = (key: string): string => `"${key}${PADDING}"`;
+export const valueFor = (key: string): string => `"${key}${PADDING}"`;
 
 export async function has(client: KeyClient, key: string): Promise<boolean> {
   return (await client.get(key)).includes(valueFor(key));

@@ -1,6 +1,6 @@
 import type { Member } from "../member.ts";
 import type { Client } from "../system.ts";
-import type { Region } from "./geography.ts";
+import { nearestFirst, type Region } from "./geography.ts";
 import type { DelayingProxy } from "./proxy.ts";
 
 // What the benchmark needs to know of a database that has one server in each region.
@@ -36,3 +36,18 @@ export function serverIn({ servers }: Pick<Deployment, "servers">, region: Regio
 }
 
 export const portOf = ({ url }: Member): number => Number(new URL(url).port);
+
+/** The servers' URLs for a client in this region, the nearest first. It reaches other regions through the proxy. */
+export async function urlsFrom(
+  from: Region,
+  proxy: DelayingProxy,
+  deployment: Deployment,
+): Promise<Map<Region, string>> {
+  const urlOf = async (to: Region): Promise<[Region, string]> => {
+    const server = serverIn(deployment, to);
+    const url = new URL(server.url);
+    if (from !== to) url.port = String(await proxy.route(from, to, portOf(server)));
+    return [to, url.href];
+  };
+  return new Map(await Promise.all(nearestFirst(from).map(urlOf)));
+}

@@ -10,7 +10,7 @@ export interface Fault {
   begin(proxy: DelayingProxy, deployment: Deployment): Promise<() => void>;
 }
 
-const cutOff = (region: Region): Fault => ({
+export const cutOff = (region: Region): Fault => ({
   name: `${CITIES[region]} cut off`,
   async begin(proxy) {
     proxy.cutOff(region);
@@ -18,7 +18,7 @@ const cutOff = (region: Region): Fault => ({
   },
 });
 
-const killed = (region: Region): Fault => ({
+export const killed = (region: Region): Fault => ({
   name: `${CITIES[region]}'s node killed`,
   async begin(_, deployment) {
     const server = serverIn(deployment, region);

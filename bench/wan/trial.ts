@@ -5,9 +5,9 @@ import { progress } from "../plan.ts";
 import { newKey } from "../workloads.ts";
 import { CATCH_UP_MS, checkNoBypass, checkNoneMissing } from "./checks.ts";
 import { type ClientOptions, has, POLL_MS, RegionalClient, type Timing } from "./client.ts";
-import { type Deployment, portOf, serverIn } from "./deployment.ts";
+import { type Deployment, serverIn, urlsFrom } from "./deployment.ts";
 import { faultsIn } from "./faults.ts";
-import { CITIES, nearestFirst, REGIONS, type Region } from "./geography.ts";
+import { CITIES, nearestFirst, REGIONS } from "./geography.ts";
 import type { DelayingProxy } from "./proxy.ts";
 import type { Latency, Outcome } from "./report.ts";
 
@@ -48,18 +48,11 @@ export async function trial(proxy: DelayingProxy, deployment: Deployment, size: 
   }));
 }
 
-/** A client reaches the server of its own region directly, and the others through the proxy. */
 async function clientsOf(proxy: DelayingProxy, deployment: Deployment): Promise<ClientOptions[]> {
-  const urlOf = async (from: Region, to: Region): Promise<[Region, string]> => {
-    const server = serverIn(deployment, to);
-    const url = new URL(server.url);
-    if (from !== to) url.port = String(await proxy.route(from, to, portOf(server)));
-    return [to, url.href];
-  };
   const { modes, writable } = deployment;
   const clients = modes.flatMap((mode) =>
     REGIONS.map(async (region) => {
-      const urls = new Map(await Promise.all(REGIONS.map((to) => urlOf(region, to))));
+      const urls = await urlsFrom(region, proxy, deployment);
       return { region, mode, writable, urls, acknowledged: [] };
     }),
   );

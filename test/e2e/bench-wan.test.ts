@@ -35,7 +35,7 @@ it.skipIf(!CAN_RUN)("`wan` fills the manual (skipped without etcd and PostgreSQL
   const root = mkdtempSync(join(tmpdir(), "starling-bench-test-"));
   onTestFinished(() => rmSync(root, { recursive: true }));
   mkdirSync(join(root, "docs/images"), { recursive: true });
-  for (const path of [MANUAL, "README.md"]) cpSync(join(ROOT, path), join(root, path));
+  cpSync(join(ROOT, MANUAL), join(root, MANUAL));
   writeFileSync(join(root, "wan.json"), stdout);
   await bench("chart", join(root, "wan.json"), "--root", root);
   const page = (path: string): string => readFileSync(join(root, path), "utf8");

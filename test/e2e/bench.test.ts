@@ -71,6 +71,9 @@ describe("the command", () => {
     [["http", "homes"], /Unexpected argument 'homes'/],
     [["before", "--workload", "cold"], /--workload takes one of new, hot, mixed/],
     [["wan", "--quick", "--publish"], /--publish needs a full run/],
+    [["figures", "--quick"], /needs full runs/],
+    [["figures", "flood"], /'flood' has no table in the manual/],
+    [["scaling", "--nodes", "3"], /--nodes must be more than 3/],
     [["toString"], /usage: /],
     [["chart", "no-such.json"], /no-such.json is no report/],
   ])("refuses %j", (args, message) => {
@@ -103,14 +106,13 @@ describe("chart", () => {
     return file;
   }
 
-  it("rewrites the pages, draws bars in proportion, and marks a rate that the load generator limits", () => {
+  it("rewrites the manual, draws bars in proportion, and marks a rate that the load generator limits", () => {
     mkdirSync(join(root, "docs/images"), { recursive: true });
-    for (const path of [MANUAL, "README.md"]) cpSync(join(ROOT, path), join(root, path));
+    cpSync(join(ROOT, MANUAL), join(root, MANUAL));
     expect(bench(["chart", fileOf("http", { results }), fileOf("large"), "--root", root]).status).toBe(0);
     expect(page(MANUAL)).toContain("| PUT, one client | Starling | 100 | 1.5 | 5 | 1,234 | 2.5 | 20 % |");
     expect(page(MANUAL)).toContain("| PostgreSQL | 100 | 1 | 5 | at least 1,234 | 2.5 | 95 % |");
     expect(page(MANUAL)).toContain("| a | 12 ms |\n\nMeasured at commit c0ffee on a & b.\n<!-- end -->");
-    expect(page("README.md")).toContain("| PUT, one client: median latency, ms | 1.5 | 1 | 3 |");
     const svg = page("docs/images/requests.svg");
     const widths = [...svg.matchAll(/width="(\d+)" height="20"/g)].map(([, width]) => Number(width));
     expect(widths.slice(0, 3)).toEqual([55, 37, 110]);
