@@ -16,6 +16,7 @@ const ONLY_IN_FULL_RUN = [
   "upgrades from releases before the newest one",
   "the package's build by `prepack`, and its installation from git",
   "the tests that are repeated on Node 20, 22 and 24",
+  "the manual's site, with its links and its search",
 ];
 
 const [folder, ...names] = process.argv.slice(2);
