@@ -39,9 +39,9 @@ test("headings have GitHub's anchors", async () => {
 });
 
 test("a linked source file or folder gets a page, and a link to a missing file fails the build", (t) => {
-  const files = { "docs/README.md": "[a](../.ci/run) [b](../src/)", ".ci/run": "echo ```", "src/a.ts": "" };
+  const files = { "README.md": "[a](.ci/run) [b](src/)", "docs/a.png": "", ".ci/run": "echo ```", "src/a.ts": "" };
   const pages = collectFiles(folderWith(t, files));
-  assert.deepEqual([...pages.keys()], ["docs/index.md", "dot-ci/run.md", "src/index.md"]);
+  assert.deepEqual([...pages.keys()], ["index.md", "dot-ci/run.md", "src/index.md"]);
   assert.match(pages.get("dot-ci/run.md"), /^````\necho ```\n````$/m);
   assert.throws(() => collectFiles(folderWith(t, { ...files, "README.md": "[a](b.ts)" })), /README\.md: b\.ts/);
 });
