@@ -5,6 +5,8 @@ export const LONG_FUNCTIONS: Readonly<Record<string, string>> = {};
 
 /** Source files that nothing in the product imports, and which lead to others. */
 export const LONELY: Readonly<Record<string, string>> = {
+  "src/api/http/error-catalog/catalog.ts":
+    "the texts of the manual's page of errors: the product imports only the list of types that is generated from it",
   "src/storage/memory/store.ts":
     "the store of simulated nodes: imported by tests only, and held to the same contract kit",
   "src/storage/blobs/memory.ts": "the simulator's files of objects; it stands beside their interface",

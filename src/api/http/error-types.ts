@@ -1,4 +1,4 @@
-// Generated from docs/reference/errors.md by `npm run reference`: don't edit it. A test compares that page with the source.
+// Generated from error-catalog/ by `npm run reference`, so that a node doesn't load the catalog's texts. Don't edit it.
 
 /** The types of the errors that a node sends over HTTP. */
 export const ERROR_TYPES: readonly string[] = [

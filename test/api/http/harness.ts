@@ -351,6 +351,6 @@ export async function slugOf(response: Response): Promise<string> {
   )
     throw new Error(`a problem without what it must have: ${JSON.stringify(problem)}`);
   if (!ERROR_TYPES.includes(problem.type))
-    throw new Error(`/openapi.json lacks ${problem.type}: give it a status in docs/reference/errors.md`);
+    throw new Error(`/openapi.json lacks ${problem.type}: give it a status in src/api/http/error-catalog`);
   return problem.type;
 }

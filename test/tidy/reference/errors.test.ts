@@ -1,13 +1,13 @@
-import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
+import { errorsOf, INTERNAL_TYPES, SUBJECTS } from "../../../src/api/http/error-catalog/catalog.ts";
 import { InputError } from "../../../src/core/kernel/assert.ts";
 import { REFUSALS } from "../../../src/core/metadata/refusals.ts";
 import { problemOf } from "../../../src/db/problems.ts";
 import { Unavailable } from "../../../src/replica/api.ts";
 import { ROOT, readTree } from "../tree.ts";
 
-// Compares docs/reference/errors.md, which is not generated, with the error types in the source, and writes its list for /openapi.json.
+// Compares the catalog of errors with the types that the rest of the source throws.
 
 const SLUG = "[a-z][a-z\\d-]*";
 const UNAVAILABLE = new RegExp(`\\bnew Unavailable\\(\\s*"(${SLUG})",`, "g");
@@ -30,7 +30,7 @@ const INDIRECT = ["http", "needs-barrier", "shard-not-open", "stranger"];
 
 const source = ["src", "crdt"]
   .flatMap((folder) => readTree(join(ROOT, folder)))
-  .filter(({ path }) => path.endsWith(".ts") && !/(?:\.test(?:-kit)?|error-types)\.ts$/.test(path))
+  .filter(({ path }) => path.endsWith(".ts") && !/(?:\.test(?:-kit)?|error-types)\.ts$|error-catalog\//.test(path))
   .map(({ text }) => text)
   .join("\n");
 
@@ -44,26 +44,24 @@ const inSource = new Set([
   ...INDIRECT.filter((slug) => source.includes(`"${slug}"`)),
 ]);
 
-const page = readFileSync(join(ROOT, "docs/reference/errors.md"), "utf8");
-const [tables = "", internal = ""] = page.split("\n## Internal types\n");
-const ROW = new RegExp(`^\\| \`(${SLUG})\` \\| ([\\d, ]+|–|varies) \\|`, "gm");
-const rows = [...tables.matchAll(ROW)].map(([, slug = "", cell = ""]) => ({ slug, statuses: cell.split(", ") }));
-const onPage = [...rows.map(({ slug }) => slug), ...captured(internal, new RegExp(`\`(${SLUG})\``, "g"))];
+const rows = errorsOf(SUBJECTS);
+const inCatalog = [...rows.map(({ type }) => type), ...Object.values(INTERNAL_TYPES).flat()];
 
-describe("docs/reference/errors.md", () => {
+describe("the catalog of errors", () => {
   it("has each error type of the source", () => {
-    expect([...inSource].filter((slug) => !onPage.includes(slug))).toEqual([]);
+    expect([...inSource].filter((slug) => !inCatalog.includes(slug))).toEqual([]);
   });
 
   it("has no other type, and no type twice", () => {
-    expect(onPage.filter((slug, i) => !inSource.has(slug) || onPage.indexOf(slug) !== i)).toEqual([]);
+    expect(inCatalog.filter((slug, i) => !inSource.has(slug) || inCatalog.indexOf(slug) !== i)).toEqual([]);
   });
 
   it("gives each type the statuses that the source's tables have", () => {
     const unavailable = new Set(captured(source, UNAVAILABLE));
     const statusOf = (error: Error): number | undefined => problemOf(error)?.problem.status;
     const missing = [...inSource].flatMap((slug) => {
-      const row = rows.find((other) => other.slug === slug);
+      const row = rows.find((other) => other.type === slug);
+      const listed = row && row.status !== "varies" ? row.status : [];
       const ofTable = statusOf(new InputError(slug, ""));
       const expected = [
         // 400 is only the default, and the code that throws may give another status.
@@ -72,21 +70,9 @@ describe("docs/reference/errors.md", () => {
         row && unavailable.has(slug) ? statusOf(new Unavailable(slug, "")) : undefined,
       ];
       return expected
-        .filter((status) => status !== undefined && !row?.statuses.includes(String(status)))
+        .filter((status) => status !== undefined && !listed.includes(status))
         .map((status) => `${slug} ${status}`);
     });
     expect(missing).toEqual([]);
   });
-});
-
-it("src/api/http/error-types.ts has the page's types that nodes send over HTTP (`npm run reference` writes it)", async () => {
-  const [ofNodes = ""] = tables.split("\n## Client library\n");
-  const slugs = [...ofNodes.matchAll(ROW)].flatMap(([, slug, cell]) => (cell === "–" ? [] : slug)).sort();
-  const text = `// Generated from docs/reference/errors.md by \`npm run reference\`: don't edit it. A test compares that page with the source.
-
-/** The types of the errors that a node sends over HTTP. */
-export const ERROR_TYPES: readonly string[] = [
-${slugs.map((slug) => `  "${slug}",\n`).join("")}];
-`;
-  await expect(text).toMatchFileSnapshot("../../../src/api/http/error-types.ts");
 });

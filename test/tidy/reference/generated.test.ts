@@ -1,6 +1,7 @@
 import { expect, it } from "vitest";
 import { DECLARED } from "../../api/http/declared-routes.ts";
 import { cliPage } from "./cli.ts";
+import { errorsPage, errorTypes } from "./errors.ts";
 import { featureLevelsPage } from "./feature-levels.ts";
 import { httpPage, responseNames } from "./http-api.ts";
 import { metricsPage } from "./metrics.ts";
@@ -12,6 +13,8 @@ it.each([
   ["docs/reference/cli.md", cliPage],
   ["docs/reference/metrics.md", metricsPage],
   ["docs/reference/feature-levels.md", featureLevelsPage],
+  ["docs/reference/errors.md", errorsPage],
+  ["src/api/http/error-types.ts", errorTypes],
   ["src/api/http/response-names.ts", () => responseNames(routes)],
 ])("%s is as the code has it (`npm run reference` writes it)", async (file, textOf) => {
   await expect(textOf()).toMatchFileSnapshot(`../../../${file}`);

@@ -1,0 +1,59 @@
+import type { ErrorSubject } from "./types.ts";
+
+export const CONDITIONS_ERRORS: ErrorSubject = {
+  heading: "Conditions and retries",
+  groups: [
+    {
+      errors: [
+        {
+          type: "precondition-failed",
+          status: [412],
+          cause: "The record doesn't meet `If-Match`, `If-None-Match` or `onlyIf`.",
+          remedy: "Read the record again, and decide whether to retry.",
+        },
+        {
+          type: "bad-etag",
+          status: [400],
+          cause: "A condition header is malformed, or not allowed on this request.",
+          remedy: "Send `*`, or the `ETag` exactly as you got it, with its quotes.",
+        },
+        {
+          type: "precondition-not-offered",
+          status: [400],
+          cause: "The route takes no `If-Match` or `If-None-Match`.",
+          remedy: "Leave the header out. The detail names an alternative.",
+        },
+        {
+          type: "bad-idempotency-key",
+          status: [400],
+          cause: "`Idempotency-Key` is empty or too long.",
+          remedy: "Send a key such as a UUID.",
+        },
+        {
+          type: "idempotency-not-offered",
+          status: [400],
+          cause: "The route takes no `Idempotency-Key`.",
+          remedy: "Leave the header out.",
+        },
+        {
+          type: "in-progress",
+          status: [409],
+          cause: "The first request with this `Idempotency-Key` is still running.",
+          remedy: "Retry with the same key after `Retry-After`.",
+        },
+        {
+          type: "other-body",
+          status: [422],
+          cause: "This `Idempotency-Key` was used for a different request.",
+          remedy: "Use a new key for each request, and the same key for its retries.",
+        },
+        {
+          type: "outcome-unknown",
+          status: [504],
+          cause: "The change may or may not be applied.",
+          remedy: "Retry a write with the same `Idempotency-Key`. Read the configuration with `?consistent`.",
+        },
+      ],
+    },
+  ],
+};
