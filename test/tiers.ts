@@ -50,7 +50,10 @@ export const QUICK_BY_FOLDER: Readonly<Record<string, readonly string[]>> = {
   "src/api/gateway": ["api/s3/errors"],
   "src/api/health": ["api/http/cluster"],
   "src/api/hkp": ["api/hkp/key-server-work"],
-  "src/api/http": ["api/http/{buckets,cluster,counters,every-operation,limits,origins,tokens}"],
+  "src/api/http": [
+    "api/http/{buckets,cluster,counters,every-operation,limits,origins,tokens}",
+    "tidy/reference/errors",
+  ],
   "src/api/listener": ["api/http/origins"],
   "src/api/metrics": ["api/http/metrics", "api/metrics/merged-text"],
   "src/api/postgres": ["api/postgres/{listener,statements}"],
