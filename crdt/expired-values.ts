@@ -10,11 +10,11 @@ import type { LifeWish, SureTimes } from "./ttl-wish.ts";
  *  removal, with this many bytes besides the first. Higher: a row grows larger while a node is unreachable. Lower: a
  *  TTL extension at a node that received only a later lifetime is lost sooner. A node behind a network partition knows
  *  only the first lifetime. */
-const WAITING_LIFETIMES_MAX = 16;
-const WAITING_BYTES_MAX = 2 ** 18;
+export const WAITING_LIFETIMES_MAX = 16;
+export const WAITING_BYTES_MAX: number = 2 ** 18;
 /** This many more lifetimes wait, with as many bytes, if an owner may have received them before it went silent, and so
  *  extended them. */
-const RECEIVED_LIFETIMES_MAX = 48;
+export const RECEIVED_LIFETIMES_MAX = 48;
 
 /** A record can't be created again: no more expired lifetimes fit in its row, and an owner may still extend each of
  *  them. */

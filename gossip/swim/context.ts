@@ -27,7 +27,7 @@ const CRC_PROTOCOL = 5;
 
 /** The most packets per second that strangers' packets can make us send, because sending costs most in a flood. Fewer: a joining
  *  member that isn't known here yet gets a response only to its next request, or once we have learned of it from another member. */
-const STRANGER_PACKETS_PER_SECOND = 256;
+export const STRANGER_PACKETS_PER_SECOND = 256;
 
 /** The purpose of a timer. */
 export type Purpose =

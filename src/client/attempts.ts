@@ -4,7 +4,7 @@
 import { evictOldest } from "./eviction.ts";
 
 // How many caller-chosen idempotency keys are remembered. A retry with an older key looks like a first attempt.
-const KEYS_MAX = 10_000;
+export const KEYS_MAX = 10_000;
 // After this time, nodes treat an idempotency key as new.
 const KEY_TTL_MS = 24 * 3_600_000;
 

@@ -8,7 +8,7 @@ import { undoes } from "./places.ts";
 import type { Written } from "./write-order.ts";
 
 // Each confirmed write is compared with at most this many writes in doubt. Older writes are retried without the check.
-const WRITES_MAX = 1_000;
+export const WRITES_MAX = 1_000;
 const UNDONE = "this write has counted, but again() of an earlier write may have undone it: read the record";
 const OVERTAKEN =
   "it could undo a later write of this session, so it is not sent again: read the record, or call the same again() once more";

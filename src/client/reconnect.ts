@@ -4,13 +4,13 @@ import type { Ask } from "./transport.ts";
 // Keeps a stream of lines alive: reconnects with backoff and jitter when the stream ends, goes silent or is refused.
 
 // The pause after a stream has ended: a second at most, with jitter.
-const PAUSE_MS = 1_000;
+export const PAUSE_MS = 1_000;
 // The pause doubles up to this while the client has no token that nodes accept.
-const PAUSE_MAX_MS = 30_000;
+export const PAUSE_MAX_MS = 30_000;
 // The limit while the user is missing the rights. It is lower, because the user may be watching the screen when an invitation arrives.
-const REFUSED_PAUSE_MAX_MS = 10_000;
+export const REFUSED_PAUSE_MAX_MS = 10_000;
 // Nodes send a heartbeat every 15 s.
-const SILENT_MS = 40_000;
+export const SILENT_MS = 40_000;
 
 export interface Sender {
   send(ask: Ask): Promise<Response>;

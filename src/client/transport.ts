@@ -93,9 +93,9 @@ const HOLDER_ROUNDS = 3;
 // The number of session tokens that a node accepts in one header.
 const TOKENS_MAX = 16;
 // Nodes remember an `Idempotency-Key` for 24 hours. The last hour is a margin for transit time and clock skew.
-const REPEAT_MS = 23 * 3_600_000;
+export const REPEAT_MS = 23 * 3_600_000;
 // A stream calls the token function this often, in case no request calls it.
-const TOKEN_EVERY_MS = 15_000;
+export const TOKEN_EVERY_MS = 15_000;
 const KEY_HEADER = "idempotency-key";
 // Writes that accept an `Idempotency-Key`: to one key (in the path or in `key64`), or to several keys.
 const KEYED_ROUTES =

@@ -10,7 +10,7 @@ export const MAX_STREAMS = 64;
 /** Shorter than the idle times of proxies (60 s and more). */
 export const HEARTBEAT_MS = 15_000;
 /** Events that wait for a slow reader. Beyond this limit the oldest are dropped, and the stream says how many. */
-const MAX_QUEUED = 256;
+export const MAX_QUEUED = 256;
 
 export type Push = (name: string, view: View) => void;
 

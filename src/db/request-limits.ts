@@ -49,7 +49,7 @@ export const WEIGHTS = {
 
 /** The default of `limits.body_bytes`. A larger setting raises the budgets, whatever the node's memory. */
 const USUAL_BODY_BYTES = 16 * MIB;
-const WEIGHT_PER_BODY_BYTE = 8;
+export const WEIGHT_PER_BODY_BYTE = 8;
 
 /** A request up to this weight is small. */
 export const SMALL_WEIGHT: number = MIB;

@@ -9,7 +9,7 @@ import type { Env, Timer } from "../runtime/env/env.ts";
 // Persists gossip's state, so that a restarted node finds and can decrypt its pool.
 
 /** The most addresses that are saved. A restarted node needs only one that responds. */
-const ADDRESSES_MAX = 32;
+export const ADDRESSES_MAX = 32;
 /** Delay before saving, because members often change in bursts. */
 const SAVE_AFTER_MS = 5_000;
 const ADDRESSES = "gossip.addresses";

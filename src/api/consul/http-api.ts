@@ -17,7 +17,7 @@ import { PROBES_RIGHT, type Probes } from "./probes.ts";
 import { ConsulReads } from "./reads.ts";
 import { notOffered, OUTPUT_CHARS_MAX, registrationOf } from "./registration.ts";
 
-const BODY = { bytes: 64 * 2 ** 10, slug: "body-too-large", setting: "of a registration" } as const;
+export const BODY = { bytes: 64 * 2 ** 10, slug: "body-too-large", setting: "of a registration" } as const;
 /** The calls whose path ends with a name or an id, which may have slashes. */
 const NAMED = {
   read: /^\/v1\/((?:health\/(?:service|checks|state|node)|catalog\/(?:service|node|node-services)|agent\/service)\/)(.+)$/,

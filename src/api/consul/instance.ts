@@ -13,7 +13,7 @@ export const STATUSES = ["passing", "warning", "critical"] as const;
 export type Status = (typeof STATUSES)[number];
 
 /** Consul raises `DeregisterCriticalServiceAfter` to this minimum, so that an instance isn't removed while it starts. */
-const REMOVE_AFTER_MS_MIN = 60_000;
+export const REMOVE_AFTER_MS_MIN = 60_000;
 const MAINTENANCE = "_service_maintenance:";
 
 const ms = z.int().min(1);

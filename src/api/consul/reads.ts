@@ -13,8 +13,8 @@ import { notOffered } from "./registration.ts";
 import { headersOf, ResponseCache } from "./response-cache.ts";
 import { ownServiceView } from "./views.ts";
 
-const WAIT_MS = 300_000;
-const WAIT_MS_MAX = 600_000;
+export const WAIT_MS = 300_000;
+export const WAIT_MS_MAX = 600_000;
 /** Round-trip times change without an index, so a list that is sorted by them is cached only for this long. */
 const NEAR_MS = 10_000;
 /** As serf numbers them. */

@@ -23,12 +23,13 @@ export type Registration = Pick<
   | "tagOverride"
 >;
 
-const EVERY_MS_MIN = 1_000;
-const TIMEOUT_MS = 10_000;
-const TIMEOUT_MS_MAX = 86_400_000;
+export const EVERY_MS_MIN = 1_000;
+export const TIMEOUT_MS = 10_000;
+export const TIMEOUT_MS_MAX = 86_400_000;
+export const NAME_CHARS_MAX = 256;
 export const OUTPUT_CHARS_MAX = 512;
 /** Limited because responses repeat an instance's tags for each of its checks. */
-const TAGS_MAX = { count: 128, chars: 16_384 } as const;
+export const TAGS_MAX = { count: 128, chars: 16_384 } as const;
 
 /** Ignoring these would make a check pass that should fail, or send traffic past a proxy. */
 const NOT_OFFERED = new Set([
@@ -105,8 +106,8 @@ const text = (maxChars: number): z.ZodString =>
 const duration = z.union([z.string().max(32), z.number().positive()]).optional();
 
 const checkSchema = fields({
-  checkid: text(256).optional(),
-  name: text(256).optional(),
+  checkid: text(NAME_CHARS_MAX).optional(),
+  name: text(NAME_CHARS_MAX).optional(),
   notes: z.string().max(OUTPUT_CHARS_MAX).default(""),
   status: z.enum(STATUSES).default("critical"),
   ttl: duration,
@@ -128,8 +129,8 @@ const uint16 = z.int().min(0).max(65_535).default(0);
 const onlyDefault = z.literal("default").optional();
 
 const bodySchema = fields({
-  name: text(256),
-  id: text(256).optional(),
+  name: text(NAME_CHARS_MAX),
+  id: text(NAME_CHARS_MAX).optional(),
   address: host,
   port: uint16,
   taggedaddresses: z

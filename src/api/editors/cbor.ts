@@ -8,7 +8,7 @@ const encoder = new Encoder(FORM);
 const decoder = new Decoder(FORM);
 
 /** The most values in a message. Edits travel in one byte string, so only lists of ids and heads have more than a few. */
-const VALUES_MAX = 65_536;
+export const VALUES_MAX = 65_536;
 /** Dates, byte arrays, sets and maps. Other tags can refer to values, so that a short message stands for a huge one. */
 const TAGS: ReadonlySet<number> = new Set([0, 1, 64, 258, 259]);
 const MAJOR = { bytes: 2, text: 3, tag: 6 } as const;

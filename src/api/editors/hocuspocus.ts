@@ -13,7 +13,7 @@ const TYPE = { ...MESSAGE, stateless: 5, close: 7, syncStatus: 8, ping: 9, pong:
 const AUTH = { token: 0, denied: 1, authenticated: 2 } as const;
 const CLOSED_BY_CLIENT = "provider_initiated";
 /** The longest id of a session in an address. It is kept while the document is open. Providers send about ten characters. */
-const SESSION_CHARS_MAX = 1_024;
+export const SESSION_CHARS_MAX = 1_024;
 
 export interface HocuspocusOptions {
   /** The record to which a document's name belongs. Throws InputError. */

@@ -13,9 +13,9 @@ import { TURN_BYTES } from "./throttle.ts";
 import { fits, isSignedBy, tooLarge, Validation, type ValidationParts } from "./validation.ts";
 
 /** The most certificates that a search reads, and the most that it returns. */
-const CANDIDATES_MAX = 1_000;
+export const CANDIDATES_MAX = 1_000;
 export const HITS_MAX = 100;
-const HITS_BYTES_MAX = 8 * 2 ** 20;
+export const HITS_BYTES_MAX: number = 8 * 2 ** 20;
 /** A write takes one turn of the event loop, so a larger certificate is stored in several writes. */
 export const OPS_AT_ONCE = 100;
 

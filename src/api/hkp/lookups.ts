@@ -48,7 +48,7 @@ function searchBy(by: string, input: string): Search {
 }
 
 /** Limits concurrent lookups, because each holds its certificates in memory. The connection limit bounds the number of waiting lookups. */
-const LOOKUPS_MAX = 8;
+export const LOOKUPS_MAX = 8;
 
 /** Serves lookups from this node's records. */
 export class Lookups {

@@ -30,9 +30,9 @@ import type { Throttle } from "./throttle.ts";
 
 /** The most signatures that are verified for one certificate of an upload. Known signatures and third-party signatures need no check. */
 export const CHECKS_MAX = 2_000;
-const PACKET_BYTES_MAX = 8 * 2 ** 10;
+export const PACKET_BYTES_MAX: number = 8 * 2 ** 10;
 /** For photos and signatures. */
-const LARGE_PACKET_BYTES_MAX = 64 * 2 ** 10;
+export const LARGE_PACKET_BYTES_MAX: number = 64 * 2 ** 10;
 
 const TYPES_UNDER: Readonly<Record<number, readonly number[]>> = {
   [TAG.key]: [TYPE.direct, TYPE.keyRevocation],

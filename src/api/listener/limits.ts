@@ -5,9 +5,9 @@ import type { HttpLimits } from "../../runtime/env/env.ts";
 
 /** An editor sends its whole document in one message. Messages that are somewhat too large are still read, because only then can the
  *  error name the refused document. */
-const MESSAGE_DOCUMENTS = 4;
+export const MESSAGE_DOCUMENTS = 4;
 /** Extra bytes for the document's address in the protocol, and for the sender. */
-const MESSAGE_ADDRESS_BYTES = 64 * 2 ** 10;
+export const MESSAGE_ADDRESS_BYTES: number = 64 * 2 ** 10;
 
 /** Uses getters, so that a listener sees limits that a reload has changed. */
 export function clientLimits({ limits }: Config): HttpLimits {

@@ -7,7 +7,7 @@ import { SessionMemory, type SharedMemory } from "./memory.ts";
 import { Session } from "./session.ts";
 
 /** How long a client may take to log in. */
-const LOGIN_MS = 10_000;
+export const LOGIN_MS = 10_000;
 /** Bytes that may be queued for a client. Above this, its requests aren't processed until it has read its responses. */
 const QUEUED_MAX = 2 ** 20;
 /** After this time, a session yields to the event loop. Commands such as COMMIT would never do so by themselves. */

@@ -4,7 +4,7 @@ import { InputError } from "../../core/kernel/assert.ts";
 /** The longest first message: user, database and settings. */
 const START_BYTES_MAX = 10_000;
 /** The longest other message: a statement with its parameters. */
-const BYTES_MAX = 2 ** 21;
+export const BYTES_MAX: number = 2 ** 21;
 
 /** Requests that a client can send before it logs in. Their codes take the place of the version in the first message. */
 export const TLS_REQUEST = 80_877_103;

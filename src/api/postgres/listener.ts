@@ -6,10 +6,10 @@ import type { OpenPorts } from "../metrics/open-ports.ts";
 import type { Authenticator } from "./connection.ts";
 
 /** The maximum number of sessions at one node. Each may have one result in memory. */
-const SESSIONS_MAX = 100;
+export const SESSIONS_MAX = 100;
 /** The maximum number of connections that haven't logged in. A new one replaces the oldest, so that idle connections
  *  can't lock out a client with a valid token. */
-const PENDING_MAX = 200;
+export const PENDING_MAX = 200;
 
 /** Lets clients of Postgres read tables, if a listener is configured. Returns the function that stops it. */
 export async function servePostgres(

@@ -6,7 +6,7 @@ import type { SqlValue } from "../../db/api.ts";
 /** What a session may keep even if others have taken all shared memory, so that ordinary statements always work. */
 const OWN_BYTES = 2 ** 18;
 /** Named statements, and portals, of one session. The driver of JDBC keeps 256 by default. */
-const NAMED_MAX = 300;
+export const NAMED_MAX = 300;
 /** What a value or a row takes besides its content. */
 const VALUE_BYTES = 32;
 

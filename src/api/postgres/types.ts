@@ -147,7 +147,7 @@ function isOf(value: SqlValue, kind: StoredKind): boolean {
 }
 
 /** The most digits in the binary numerics of one message: twice as many as it could spell out. */
-const DIGITS_MAX = 2 ** 23;
+export const DIGITS_MAX: number = 2 ** 23;
 
 /** Counts for all parameters of one message. */
 export interface Decoded {

@@ -6,7 +6,7 @@ import { ReplyError } from "./replies.ts";
 export type Words = readonly string[];
 
 /** The longest inline command, as in Redis. */
-const LINE_BYTES_MAX = 65_536;
+export const LINE_BYTES_MAX = 65_536;
 /** The longest line with a length, such as `$1048576`. */
 const HEAD_BYTES_MAX = 24;
 /** What a word takes in memory besides its bytes. It counts towards the limit, so that empty words are not free. */

@@ -13,7 +13,7 @@ import type { ScriptCache } from "./scripts/cache.ts";
 
 /** The release of Redis whose commands these are. Clients choose their commands by it. */
 const REDIS_VERSION = "7.2.0";
-const DATABASES = 16;
+export const DATABASES = 16;
 const NAME_BYTES_MAX = 1_024;
 
 export interface Server {

@@ -11,8 +11,8 @@ import { Session, type SessionParts } from "./session.ts";
 // Connects one client's stream to its session, with backpressure and limits on memory.
 
 /** How long a client may take to log in, and the largest command until then. */
-const LOGIN_MS = 10_000;
-const LOGIN_BYTES = 32_768;
+export const LOGIN_MS = 10_000;
+export const LOGIN_BYTES = 32_768;
 /** While commands run, the stream is paused once this much input waits. */
 const INPUT_BYTES = 2 ** 20;
 /** Commands wait for a client that has not read this much. */

@@ -5,7 +5,7 @@ import { fail } from "./arguments.ts";
 /** Enough for the longest key with all its bytes escaped. */
 const PATTERN_BYTES_MAX = 4_096;
 /** The most bytes of a pattern after its literal prefix. Matching takes at most this many steps for each byte of a key. */
-const WILD_BYTES_MAX = 256;
+export const WILD_BYTES_MAX = 256;
 
 export interface Glob {
   /** The bytes with which each match begins. */

@@ -12,11 +12,11 @@ import { cursorOf, scanOptionsOf } from "./scan-options.ts";
 // Commands about all keys of a database.
 
 /** Clients parse a cursor as a number, which is too short for a key. So a node remembers this many of the cursors that it gave out. */
-const CURSORS_MAX = 10_000;
+export const CURSORS_MAX = 10_000;
 /** The most keys that one SCAN looks at. */
-const PAGE_MAX = 1_000;
+export const PAGE_MAX = 1_000;
 /** The most keys that KEYS looks at. */
-const KEYS_MAX = 100_000;
+export const KEYS_MAX = 100_000;
 const TYPES = ["string", "hash", "set", "list", "zset", "stream"];
 const POLL_MS = 20;
 

@@ -8,7 +8,7 @@ import { isError, OK, type Reply } from "./replies.ts";
 // Splits a command into calls on one key each, because its keys may be in different shards. For example, MGET is several GETs.
 
 /** The most keys in one command, or fields or other arguments after its only key. */
-const KEYS_MAX = 10_000;
+export const KEYS_MAX = 10_000;
 
 /** A command of KEY_COMMANDS, as it is sent to a node that has the key. */
 export interface Call {

@@ -96,7 +96,7 @@ export function itemsOf(reply: Aggregate): readonly Reply[] {
 }
 
 /** What a reply takes in memory besides its strings, while it is put together and encoded. */
-const ITEM_BYTES = 96;
+export const ITEM_BYTES = 96;
 /** The most bytes that a holder gathers for one HMGET or one commit. */
 export const REPLY_BYTES_MAX: number = 16 * 2 ** 20;
 

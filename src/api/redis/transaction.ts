@@ -9,7 +9,7 @@ import type { WatchedKeys } from "./watched-keys.ts";
 
 /** The most arguments of a transaction's writes, without their keys: 65,536 fields with their values, or twice as many
  *  members. Each becomes several objects, which all live until the commit. */
-const WRITTEN_ARGS_MAX = 2 ** 17;
+export const WRITTEN_ARGS_MAX: number = 2 ** 17;
 
 export type Queued =
   /** A command on keys. */

@@ -3,7 +3,7 @@ import type { Watched } from "./plans.ts";
 
 // The keys that one connection watches, with the versions that their holder gave them (src/replica/write/watches.ts).
 
-const KEYS_MAX = 1_000;
+export const KEYS_MAX = 1_000;
 /** What a watched key takes in memory besides its name. */
 const KEY_BYTES = 256;
 

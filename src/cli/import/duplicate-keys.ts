@@ -3,7 +3,7 @@ import { formatCount } from "../output/format.ts";
 import { preview } from "../output/output.ts";
 
 /** The largest number of keys that are compared. Only a hash of each is kept. */
-const KEYS_KNOWN_MAX = 2_000_000;
+export const KEYS_KNOWN_MAX = 2_000_000;
 
 /** Counts the records of a file that have the same key as an earlier one. */
 export class DuplicateKeys {

@@ -11,7 +11,7 @@ import { CliError, EXIT } from "../framework/exit.ts";
 // Opens the input of an import as a stream. It detects gzip and the format from the first bytes, and bounds the ratio of decompression.
 
 /** Exports compress by a factor of 10 to 50. A file that expands more than this is probably a decompression bomb: gzip can reach 1,000. */
-const RATIO_MAX = 250;
+export const RATIO_MAX = 250;
 /** Up to this size, a file may have any ratio. */
 export const ANY_RATIO_BYTES: number = 64 * 1024 ** 2;
 

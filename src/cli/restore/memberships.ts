@@ -31,7 +31,7 @@ interface Role {
   readonly grants: readonly { readonly bucketPrefix: string; readonly keyPattern?: string | null | undefined }[];
 }
 
-const MEMBERSHIPS_NAMED = 100;
+export const MEMBERSHIPS_NAMED = 100;
 const NAME_CHARS = 300;
 
 export function setsNamedBy(roles: Iterable<Role>): NamedSets[] {

@@ -31,6 +31,7 @@ interface RunOptions {
   readonly timeout: string;
 }
 
+export const DEFAULT_PAUSE = "10s";
 const POLL_MS = 500;
 /** How long the initial check waits for each member to be complete. A member may lag briefly, because clients may be writing. */
 const INITIAL_CHECK_MS = 10_000;
@@ -54,7 +55,7 @@ export function runCommand(): Command {
     .option(
       "--pause <duration>",
       "how long load balancers need to notice that a node is not ready, or ready again",
-      "10s",
+      DEFAULT_PAUSE,
     )
     .option("--timeout <duration>", "how long to wait for each node", "10m")
     .action(async (options: RunOptions, self: Command) => {

@@ -7,9 +7,9 @@ import { type Attempt, CHARS_MAX, joined, type Limits, type Wire } from "./batch
 import type { Edit, Place, Refusal, Sending } from "./device.ts";
 
 // Nodes recognize a retry that another node has taken for a day at least.
-const RECEIPT_MS = 20 * 3_600_000;
+export const RECEIPT_MS = 20 * 3_600_000;
 // How long the queue waits for an unreachable node, while other nodes respond.
-const WAIT_MAX_MS = 30_000;
+export const WAIT_MAX_MS = 30_000;
 // A shorter wait for the feed is normal, and isn't reported.
 const CONFIRM_MS = 5_000;
 const EDITS_MAX = 1_024;

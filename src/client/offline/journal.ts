@@ -11,7 +11,7 @@ import { type Item, itemsOf, withPart } from "./values.ts";
 // of its records during a network partition. After a restore or the loss of a disk, it is listed among the refused edits.
 
 /** The size of the journal, as JSON. The oldest edits leave it first. */
-const JOURNAL_CHARS_MAX = 5_000_000;
+export const JOURNAL_CHARS_MAX = 5_000_000;
 /** Stands for the marks of batches without names, in `Place.dropped`. */
 export const LEGACY_MARK = -1;
 

@@ -15,7 +15,7 @@ import { type Item, itemsOf, meets, withPart } from "./values.ts";
 // Maps nest so deep, and nodes compare no deeper.
 const DEPTH_MAX = 16;
 // Nodes take no more names for one record. A larger edit goes by the record's revision.
-const NAMES_MAX = 20_000;
+export const NAMES_MAX = 20_000;
 // Ids that are closer than this come from one tab.
 const IDS_NEAR = 2 ** 20;
 // Nodes keep the removal of a lost value for this long.

@@ -14,7 +14,7 @@ export interface GroupCompletenessOptions {
 
 /** Longer than a new node takes to become a voter. After this time a node without a quorum counts as ready: data needs no Raft
  *  (I10). */
-const FORMING_MS_MAX = 30_000;
+export const FORMING_MS_MAX = 30_000;
 const VOTERS_MIN = 3;
 
 /** Checks whether the Raft group is complete, so that it survives the loss of any one node. It checks from the node's start until

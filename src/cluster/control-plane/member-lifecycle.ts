@@ -49,7 +49,7 @@ export interface MemberLifecycleOptions {
 
 const PROPOSE_TIMEOUT_MS = 3_000;
 /** Shortest time between drain and leave: load balancers must notice that this node isn't ready before it leaves. */
-const DRAIN_MS_MIN = 5_000;
+export const DRAIN_MS_MIN = 5_000;
 const RETRY_MS = 5_000;
 /** If the node has known no leader for this long (longer than elections take), the group has removed it. */
 const FREE_MS = 3_000;

@@ -12,7 +12,7 @@ import { contentOf } from "./orderings.ts";
 // then is the previous value available.
 
 /** A value that exceeds these limits gets no trace. It counts as completely changed, and the next write starts a new trace. */
-const PATHS_MAX = 256;
+export const PATHS_MAX = 256;
 const CHARS_MAX = 8_192;
 /** The maximum number of runs and writes in a trace. */
 const STEPS_MAX = 256;

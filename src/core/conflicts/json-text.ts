@@ -5,7 +5,7 @@ import { isJsonType } from "../kernel/content-types.ts";
 // assembled from such pieces contains exactly what its writers wrote.
 
 /** Longer values are not parsed, because that would delay all other reads. The latest value wins instead. */
-const BYTES_MAX = 2 ** 20;
+export const BYTES_MAX: number = 2 ** 20;
 
 /** Returns the value as JSON without spaces; null if it isn't JSON, or is too long. */
 export function jsonOf({ contentType, bytes }: { contentType: string; bytes: Uint8Array }): string | null {

@@ -40,7 +40,7 @@ const SMALL_HEAP_BYTES = 352 * MIB;
 /** The deferred rows have their full size in a heap of this size. */
 const LARGE_HEAP_BYTES = 2_048 * MIB;
 /** Every node with enough memory grants a request this much, whatever its heap. */
-const REQUEST_WEIGHT = 128 * MIB;
+export const REQUEST_WEIGHT: number = 128 * MIB;
 /** About `REQUEST_WEIGHT` divided by `SMALL_HEAP_BYTES`. */
 const REQUESTS_SHARE_OF_HEAP = 0.36;
 

@@ -10,6 +10,9 @@ import { count, MAX, name, text, timeMs } from "./schemas.ts";
 export const EVERYWHERE_NAME = "everywhere";
 
 export const HOMES_MAX = 32;
+export const REGIONS_OF_HOME_MAX = 8;
+export const REPLICAS_OF_REGION_MAX = 9;
+export const PREFIXES_OF_HOME_MAX = 64;
 export const SHARDS_OF_HOME_MAX = 256;
 export const SHARDS_USUAL = 16;
 /** Shards of all homes together. */
@@ -30,16 +33,16 @@ export const RETIRED_MAX = 256;
 export const homeName = name.refine((value) => value !== EVERYWHERE_NAME, "is the name for buckets without a home");
 
 const bucketPrefix = z.string().regex(/^[a-z0-9._-]{1,64}$/, "must be 1 to 64 of a-z 0-9 . _ -");
-export const copiesSchema = z.union([z.int().min(1).max(9), z.literal("all")]);
+export const copiesSchema = z.union([z.int().min(1).max(REPLICAS_OF_REGION_MAX), z.literal("all")]);
 
 export const homeSettingsSchema = z.strictObject({
   /** The home has the buckets whose names begin with one of these. Among all homes, the longest match wins. */
-  buckets: z.array(bucketPrefix).max(64),
+  buckets: z.array(bucketPrefix).max(PREFIXES_OF_HOME_MAX),
   /** How many nodes of each region hold each shard. */
   regions: z
     .array(z.strictObject({ region: name, copies: copiesSchema }))
     .min(1)
-    .max(8),
+    .max(REGIONS_OF_HOME_MAX),
   shards: z
     .int()
     .min(1)

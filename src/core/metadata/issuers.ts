@@ -5,8 +5,9 @@ import { count, MAX, name, text } from "./schemas.ts";
 // Issuers: the OpenID Connect providers whose JWTs identify users (src/security/oidc). In the control plane from feature level 3 on.
 
 export const ISSUERS_MAX = 16;
+export const AUDIENCES_MAX = 4;
 export const SKEW_MS_USUAL = 60_000;
-const SKEW_MS_MAX = 600_000;
+export const SKEW_MS_MAX = 600_000;
 
 /** The parts of a URL from which a node may fetch keys. */
 export interface KeysPlace {
@@ -39,7 +40,7 @@ export const issuerSchema = z.strictObject({
   /** The URL of the signing keys. If absent, it comes from the issuer's discovery document. */
   keysUrl: url.exactOptional(),
   /** A token's `aud` must name one of them. */
-  audiences: z.array(text(256).min(1)).min(1).max(4),
+  audiences: z.array(text(256).min(1)).min(1).max(AUDIENCES_MAX),
   /** The roles of all the issuer's users; with `rolesClaim`, the roles from which that claim chooses. */
   roles: z.array(name).min(1).max(MAX.rolesOfToken),
   rolesClaim: text(128).min(1).exactOptional(),

@@ -368,6 +368,8 @@ export type Security = z.infer<typeof securitySchema>;
 export const agreedSecuritySchema = securitySchema.extend({ version: count });
 export type AgreedSecurity = z.infer<typeof agreedSecuritySchema>;
 
+export const REMOVE_AFTER_MS_MIN: number = 7 * DAY_MS;
+
 export const autopilotSchema = z.strictObject({
   on: z.boolean(),
   /** How long a voter must be silent before it is replaced. */
@@ -378,7 +380,7 @@ export const autopilotSchema = z.strictObject({
   /** How long a member must be silent before it is removed. Absent: nobody is removed. From feature level 3 on. */
   removeAfterMs: z
     .int()
-    .min(7 * DAY_MS)
+    .min(REMOVE_AFTER_MS_MIN)
     .max(366 * DAY_MS)
     .exactOptional(),
 });

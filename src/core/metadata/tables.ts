@@ -6,7 +6,7 @@ import { bucketName, count, keyPrefix, text } from "./schemas.ts";
 export const TABLES_MAX = 32;
 export const COLUMNS_MAX = 32;
 const DEPTH_MAX = 4;
-const INDEXES_MAX = 8;
+export const INDEXES_MAX = 8;
 /** Limit for all paths of a table together. */
 export const PATH_CHARS_MAX = 2_000;
 /** Limit for the JSON of all defaults of a table together. */

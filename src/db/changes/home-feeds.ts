@@ -21,7 +21,7 @@ import type { Readers, Subscription } from "./readers.ts";
 import { type ShardFeed, ShardFeeds } from "./shard-feeds.ts";
 
 /** Limit for the shard feeds of all readers at this node. Each may use a channel, and a link must have channels left for other calls. */
-const FOLLOWED_MAX = 8_000;
+export const FOLLOWED_MAX = 8_000;
 /** The read-ahead of one reader: the total for its shards, and the minimum per shard. Higher: faster over long distances. Lower: less
  *  memory for slow readers. */
 const AHEAD_BYTES = { all: 2 ** 20, each: 2 ** 14 };

@@ -18,7 +18,7 @@ const GROUP_WAIT_MS = 250;
 /** Without this delay, a holder that fails at once would be retried in a busy loop. */
 const RETRY_MS = 250;
 /** A stream ends if one of its shards has had no holder for this time. The reader's next request then gets the reason. */
-const WITHOUT_HOLDER_MS = 30_000;
+export const WITHOUT_HOLDER_MS = 30_000;
 
 export interface MergedOptions {
   readonly env: Pick<Env, "timers" | "clock">;

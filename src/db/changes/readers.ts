@@ -6,9 +6,9 @@ import type { Form } from "./feed-forms.ts";
 // Admission control for change feeds. A node has one count, wherever the readers' buckets live.
 
 /** Readers of whole buckets that a node serves at once. A higher limit allows more live screens, but each commit may go to each reader. */
-const READERS_MAX = 1_000;
+export const READERS_MAX = 1_000;
 /** Readers who may read only some keys. A commit costs nothing for those who may not read it. */
-const READERS_OF_KEYS_MAX = 10_000;
+export const READERS_OF_KEYS_MAX = 10_000;
 
 /** What a reader follows, within its rights. */
 export interface Subscription {

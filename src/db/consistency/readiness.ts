@@ -6,7 +6,7 @@ import type { LocalShard } from "../local-shard.ts";
 // The read barrier after a start. A node with old data is missing other nodes' latest writes, so it serves no read until it catches up.
 
 /** Long enough for links to other nodes to come up, and to learn which nodes are down. */
-const WAIT_MS = 4_000;
+export const WAIT_MS = 4_000;
 
 const POLL_MS = 100;
 

@@ -39,7 +39,7 @@ export function sessionOf({ tokens }: LocalShard, { session }: Pick<Context, "se
 }
 
 /** How long a read with `r=session` waits: nobody should wait longer for one node to catch up. */
-const SESSION_MS = 1_000;
+export const SESSION_MS = 1_000;
 /** How long a read waits if it also calls other nodes. */
 const LEVEL_MS = 3_000;
 

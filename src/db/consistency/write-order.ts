@@ -11,7 +11,7 @@ import { mustHaveSeen, sessionOf } from "./session.ts";
 export const WRITE_ORDER_MS = 250;
 
 /** The same at a node that has just started, whose links may not be up yet. */
-const WRITE_ORDER_AT_START_MS = 1_000;
+export const WRITE_ORDER_AT_START_MS = 1_000;
 
 /** Best-effort monotonic writes. A client that routes or fails over may send two writes of one key to two nodes, and the second write
  *  replaces only the values that its node has. Null if there is nothing to wait for. After the timeout the write proceeds, unless it

@@ -10,7 +10,7 @@ import { onLeaving } from "../router/bucket-home.ts";
 export const WAITING_BYTES_MAX: number = 32 * 2 ** 20;
 /** Bytes that were sent but not yet read by the client. Above this the connection is closed; the client gets everything when it
  *  connects again. */
-const UNREAD_BYTES_MAX = 32 * 2 ** 20;
+export const UNREAD_BYTES_MAX: number = 32 * 2 ** 20;
 /** Close codes of WebSockets (RFC 6455, 7.4.1). */
 export const CLOSE = { normal: 1000, protocolError: 1002, tooLarge: 1009, tryAgainLater: 1013 } as const;
 

@@ -12,7 +12,8 @@ import type { LocalShard } from "../local-shard.ts";
 /** A device that is inactive for longer loses its mark. A higher value keeps the marks of abandoned devices for longer. */
 export const MARK_TTL_MS: number = 400 * 86_400_000;
 const HASH_BYTES = 16;
-export const DEVICE = /^[\w-]{1,64}$/;
+export const DEVICE_CHARS_MAX = 64;
+export const DEVICE = new RegExp(`^[\\w-]{1,${DEVICE_CHARS_MAX}}$`);
 
 /** The key prefix of a device's marks. Each caller has its own namespace of devices. */
 export function marksOf(

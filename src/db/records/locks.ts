@@ -28,7 +28,7 @@ import { rfc3339 } from "../values/rfc3339.ts";
 // Of two clients, at least one reads after the other has written, so at most one succeeds. No leader is needed (I10).
 
 export const LOCKS_BUCKET = "locks";
-const TTL_MS = { min: 1_000, max: 86_400_000 };
+export const TTL_MS = { min: 1_000, max: 86_400_000 };
 
 const claimSchema = z.object({ layout: z.literal(1), holder: z.string(), untilMs: z.number().min(0).max(8e15) });
 

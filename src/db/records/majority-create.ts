@@ -32,7 +32,7 @@ import { applyUpdates, type Update } from "./update.ts";
 // winner. The later winner had to wait for the lease, so its value has the later timestamp.
 
 /** Longer than a lease, so that a contender outlasts the reservation of a node that has crashed. */
-const PATIENCE_MS = RESERVATION_LEASE_MS + 2_000;
+export const PATIENCE_MS: number = RESERVATION_LEASE_MS + 2_000;
 /** The pause between attempts doubles within these bounds, and up to as much again is added at random. */
 const PAUSE_MS = { first: 25, max: 200 };
 

@@ -20,7 +20,7 @@ import { type Violation, violationOf } from "./violation.ts";
 export type Check = (value: Boxed) => Violation | null;
 
 /** Limit for the states of all patterns of a schema, which each node keeps in memory. */
-const PATTERN_STATES_MAX = 50_000;
+export const PATTERN_STATES_MAX = 50_000;
 
 const OPTIONS: Options = {
   // Unknown keywords and formats are errors. Ajv's other strict modes refuse schemas that mean what they say.

@@ -79,7 +79,7 @@ export async function documentJson(doc: OpenDocument): Promise<string> {
 }
 
 /** Leaves some levels for the record and the listing around the document. */
-const DEPTH_MAX = MAX_JSON_DEPTH - 8;
+export const DEPTH_MAX: number = MAX_JSON_DEPTH - 8;
 
 /** Turns a document's value into JSON: bytes and big integers look as everywhere in this API, and other values that JSON lacks
  *  become null. */

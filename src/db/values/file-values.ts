@@ -13,11 +13,12 @@ export const FRAGMENT_BYTES_MIN: number = 16 * 2 ** 10;
 /** A higher limit would allow larger files, but each part rewrites the record that stages all parts. */
 export const PARTS_MAX = 1_280;
 export const FILE_BYTES_MAX: number = PARTS_MAX * PART_BYTES;
-export const FILE_ID = /^[A-Za-z0-9-]{16,64}$/;
+export const FILE_ID_CHARS = { min: 16, max: 64 } as const;
+export const FILE_ID = new RegExp(`^[A-Za-z0-9-]{${FILE_ID_CHARS.min},${FILE_ID_CHARS.max}}$`);
 /** The hashes of parts and files are the first bytes of a SHA-256. */
 export const HASH_BYTES = 16;
 const HASH = /^[\da-f]{32}$/;
-const TEXT_CHARS_MAX = 255;
+export const TEXT_CHARS_MAX = 255;
 const MEDIA_TYPE = /^[\w!#$&^.+-]{1,127}\/[\w!#$&^.+-]{1,127}(?: *;[\x20-\x7e]*)?$/;
 
 /** What readers see of a file. */

@@ -7,6 +7,7 @@ import type { DatabaseDeps } from "../deps.ts";
 
 // Parses and checks the TTLs and expiry times that clients give to records.
 
+export const TTL_MS_MIN = 1;
 export const TTL_MS_MAX: number = 3_650 * 86_400_000;
 
 /** Reads a duration such as `90s`, `12h`, `30d`. Throws InputError `bad-ttl`. */
@@ -21,7 +22,8 @@ export function parseTtlMs(text: string): number {
 }
 
 function checkTtlMs(ttlMs: number): number {
-  if (!(ttlMs >= 1 && ttlMs <= TTL_MS_MAX)) throw new InputError("bad-ttl", "ttl must be between 1ms and 3650d");
+  if (!(ttlMs >= TTL_MS_MIN && ttlMs <= TTL_MS_MAX))
+    throw new InputError("bad-ttl", "ttl must be between 1ms and 3650d");
   return ttlMs;
 }
 

@@ -9,7 +9,7 @@ import { type Buckets, type ScanParts, scanReferences, throwIfStopped } from "./
 // Background resync of chunks. Replication brings only records, so each node pulls the chunks itself.
 
 /** The most records that are remembered as incomplete. Further ones are found by a scan. */
-const WAITING_MAX = 50_000;
+export const WAITING_MAX = 50_000;
 /** Records that are completed at a time: small objects have one chunk each. */
 const AT_ONCE = 8;
 const RETRY_MS = { least: 500, most: 30_000 };

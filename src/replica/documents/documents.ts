@@ -12,9 +12,9 @@ import { Room, type RoomHost } from "./room.ts";
 // The registry of open documents, so that all editors of one document at this node share one room.
 
 /** How long an unused document stays in memory, so that a client that reconnects finds it there. */
-const IDLE_MS = 30_000;
+export const IDLE_MS = 30_000;
 /** A document that clients keep open but don't use leaves memory after ten times as long. */
-const UNUSED_TICKS = 10;
+export const UNUSED_TICKS = 10;
 /** How many documents clients may have open for each one that may be in memory: some clients keep open whatever they
  *  touched. An open document takes some hundred bytes. */
 const OPEN_PER_LOADED = 100;

@@ -12,7 +12,7 @@ import type { Room } from "./room.ts";
 // protocols.
 
 /** The default for how many documents one connection may have open. Most of them are only on disk, not in memory. */
-const DOCUMENTS_MAX = 10_000;
+export const DOCUMENTS_MAX = 10_000;
 
 export interface HubOptions {
   readonly documents: Documents;

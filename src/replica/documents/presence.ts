@@ -7,7 +7,7 @@ import { InputError } from "../../core/kernel/assert.ts";
 /** The most editors of one document that are shown. */
 export const STATES_MAX = 1_000;
 /** The longest state of an editor, in characters of JSON. A cursor, a name and a colour take some hundred. */
-const STATE_CHARACTERS_MAX = 16_384;
+export const STATE_CHARACTERS_MAX = 16_384;
 /** Clients send their state every 15 s, and forget others after 30 s. This node does the same. */
 const FORGET_AFTER_MS = 30_000;
 const GONE = "null";

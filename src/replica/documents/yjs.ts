@@ -17,7 +17,7 @@ const MERGED_AT_ONCE = 32;
 const STEP_MAX = 2 ** 26;
 /** How deep types may nest. Some thousand levels overflow the stack of whoever deletes the outermost one, here and in
  *  browsers. */
-const DEPTH_MAX = 500;
+export const DEPTH_MAX = 500;
 /** The heap that an item with a nested type takes, and a subdocument in addition. An update spends 5 to 7 bytes on either. */
 const ITEM_BYTES = 600;
 const SUBDOCUMENT_BYTES = 2_000;

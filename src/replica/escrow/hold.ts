@@ -26,7 +26,7 @@ export const HOLD_TYPE = "application/vnd.starling.hold+json";
 /** The type of a hold that was kept. */
 export const KEPT_TYPE = "application/vnd.starling.kept-hold+json";
 /** How long a kept hold is remembered, so that a client can repeat its request to keep it. */
-const KEPT_MS = 24 * 3_600_000;
+export const KEPT_MS: number = 24 * 3_600_000;
 
 export interface CounterPlace extends RowKey {
   readonly path: readonly string[];

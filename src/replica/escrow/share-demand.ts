@@ -5,7 +5,7 @@ import type { Counter } from "./share-handoff.ts";
 // node in that state asks for no more than this. A restart then freezes about as much as the run has sold.
 
 /** How many counters are remembered. For any other counter, a node starts again by asking for what a request needs. */
-const COUNTERS_MAX = 4_096;
+export const COUNTERS_MAX = 4_096;
 
 type Needed = Record<Side, bigint>;
 

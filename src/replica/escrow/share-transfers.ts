@@ -44,7 +44,7 @@ const QUIET_MS = 2_000;
 const PREFETCH_MAX = 64;
 /** How long a node that stops tries to pass its shares on. Longer: more counters keep their stock; shorter: a faster
  *  restart. */
-const STOP_MS = 3_000;
+export const STOP_MS = 3_000;
 /** The pause before a node asks again for rights of a counter that is being opened. */
 const REOPEN_MS = 50;
 const SIDES = ["down", "up"] as const;

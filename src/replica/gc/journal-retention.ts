@@ -14,7 +14,7 @@ export interface JournalRetentionOptions {
 }
 
 /** How long the journal keeps losing values, while it is within its size limit. */
-const KEPT_MS = 7 * 24 * 3_600_000;
+export const KEPT_MS: number = 7 * 24 * 3_600_000;
 const HOUR_MS = 3_600_000;
 /** How much is removed at once: this fraction of the time that the journal spans, and of its limit in bytes. */
 const FRACTION = 1 / 8;

@@ -19,7 +19,7 @@ const OVER = { author: "starling", reason: "another copy of this value was remov
 
 /** How long receipts are kept if a member is unreachable. Higher: requests that it accepted during a network partition
  *  are still applied once after a longer partition; but each receipt takes about 150 bytes on disk. */
-const KEEP_MS: number = (DAYS - 2) * DAY_MS;
+export const KEEP_MS: number = (DAYS - 2) * DAY_MS;
 
 export interface ReceiptGcOptions extends Omit<ExpiryHorizonOptions, "replication"> {
   readonly store: Store;

@@ -10,9 +10,15 @@ import { Unavailable } from "../types/unavailable.ts";
 const MIB = 2 ** 20;
 const LEVELS: readonly DiskSpaceLevel[] = ["ample", "low", "scarce", "full"];
 
+interface Threshold {
+  readonly level: DiskSpaceLevel;
+  readonly share: number;
+  readonly bytes: number;
+}
+
 /** A level begins below the smaller of its two thresholds (docs/internals/storage.md, A full disk). With a share alone,
  *  3 % of a large disk would be more than a node needs to get out of trouble: a WAL, a checkpoint, and some commits. */
-const THRESHOLDS: readonly { readonly level: DiskSpaceLevel; readonly share: number; readonly bytes: number }[] = [
+export const THRESHOLDS: readonly Threshold[] = [
   { level: "full", share: 0.03, bytes: 128 * MIB },
   { level: "scarce", share: 0.08, bytes: 512 * MIB },
   { level: "low", share: 0.15, bytes: 1024 * MIB },

@@ -11,7 +11,7 @@ import type { Waiters } from "../types/waiters.ts";
 // slow peer.
 
 /** How long a write waits for a second replica. */
-const AUTO_MS = 50;
+export const AUTO_MS = 50;
 
 export interface SecondReplicaOptions {
   readonly env: Pick<Env, "clock" | "timers">;

@@ -17,7 +17,7 @@ import { ReservationTable, type Ticket, type Verdict } from "./reservation-table
 
 /** How long an owner keeps a reservation that isn't released. All owners must use the same time. */
 export const LEASE_MS = 10_000;
-const RESERVATIONS_MAX = 10_000;
+export const RESERVATIONS_MAX = 10_000;
 /** How long an older contender's request waits for a younger contender to give way. */
 const GIVE_WAY_MS = 1_000;
 

@@ -31,7 +31,7 @@ import type { Ticket } from "./reservation-table.ts";
  *  rest of the lease also orders the timestamps of the two holders, although their clocks differ. */
 const WRITE_WITHIN_MS = 3_000;
 /** The most attempts that use the link to one peer, because they share it with pushes. Others go without its grant. */
-const ATTEMPTS_PER_PEER_MAX = 512;
+export const ATTEMPTS_PER_PEER_MAX = 512;
 
 export interface Reservation {
   /** False once too little of the lease is left. */

@@ -4,7 +4,7 @@ import type { MemorySizes } from "../../core/kernel/memory-sizes.ts";
 // What decoded rows weigh. A weight is an estimate of bytes in memory.
 
 /** A value in memory takes this much, however few bytes it has: a set of small numbers is 25 times as large as its stored form. */
-const CELL_BYTES = 360;
+export const CELL_BYTES = 360;
 
 /** The least that a value counts in a cache. In a larger heap it counts less in proportion, so that the same cache holds more large
  *  sets there. For example, the values in a cache of 64 MiB take at most a fifth of any larger heap. */

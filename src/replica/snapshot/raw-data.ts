@@ -20,7 +20,7 @@ import { Unavailable } from "../types/unavailable.ts";
 
 const MIB = 2 ** 20;
 /** The most disk space that one snapshot takes on this node. A larger partition gets a snapshot of its own. */
-const SNAPSHOT_BYTES = 256 * MIB;
+export const SNAPSHOT_BYTES: number = 256 * MIB;
 /** The space that a snapshot leaves free: a share of the disk, or a fixed amount if that is less. Imports have the same
  *  thresholds. */
 const FREE_SHARE = 0.15;

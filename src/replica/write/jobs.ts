@@ -62,7 +62,7 @@ export type BatchJob = Exclude<Job, { kind: "alone" }>;
 const BATCH_ITEMS = 400;
 
 /** This many removed dots count as one item, so that applying a batch doesn't block the event loop for long. */
-const REMOVES_PER_ITEM = 256;
+export const REMOVES_PER_ITEM = 256;
 
 function itemsOf(job: BatchJob): number {
   if (job.kind === "write") return job.requests.length;

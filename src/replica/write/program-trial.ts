@@ -12,7 +12,7 @@ import type { Watches } from "./watches.ts";
 // group. So the program itself runs once and needs no lock, and other nodes receive only ordinary entries.
 
 /** The most values that a program adds. Each becomes several objects, which all live until the commit. */
-const VALUES_MAX = 140_000;
+export const VALUES_MAX = 140_000;
 
 export interface ProgramTrial {
   readonly trial: Transaction;

@@ -16,7 +16,7 @@ import { rowId } from "../rows/row-ids.ts";
 // restart, another holder or the limit on memory, also counts as a change. Watchers therefore need not sign off.
 
 /** For the versions at all replicas of a node: those of some 30,000 short keys. */
-const BYTES_MAX = 8 * 2 ** 20;
+export const BYTES_MAX: number = 8 * 2 ** 20;
 const VERSION_BYTES = 256;
 
 interface Version {

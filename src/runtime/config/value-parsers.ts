@@ -182,11 +182,14 @@ export function level(parameter: "w" | "r"): ValueParser<string> {
   };
 }
 
+export const SECRET_BYTES_MIN = 16;
+
 /** At least 16 bytes, written in hex. */
 export const secret: ValueParser<Uint8Array> = {
   parse(raw) {
     const bytes = fromHex(asText(raw, "hex digits"));
-    if (bytes.length < 16 || bytes.length > 64) throw expected("16 to 64 bytes, written as 32 to 128 hex digits");
+    if (bytes.length < SECRET_BYTES_MIN || bytes.length > 64)
+      throw expected("16 to 64 bytes, written as 32 to 128 hex digits");
     return bytes;
   },
   show: () => "(secret)",

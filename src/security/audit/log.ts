@@ -14,7 +14,7 @@ export interface AuditBounds {
 }
 
 /** At most 64 MiB on disk: enough for years of an operator's work, and for days of an attacker's refusals. */
-const BOUNDS: AuditBounds = { fileBytes: 8 * 2 ** 20, files: 8, waiting: 1_000 };
+export const BOUNDS: AuditBounds = { fileBytes: 8 * 2 ** 20, files: 8, waiting: 1_000 };
 const RETRY_MS = 10_000;
 /** Events within this time are written together, because each write syncs the disk, which also delays the writes of records. */
 const BATCH_MS = 100;

@@ -14,7 +14,7 @@ export type Verb = Grant["verb"];
  *  but each rule costs a scan in each listing, and is sent with each call to a holder. */
 export const RULES_OF_PATTERN_MAX = 100;
 /** A longer value of a claim gives no right. OpenID Connect allows 255 characters for `sub`. */
-const VALUE_CHARS_MAX = 255;
+export const VALUE_CHARS_MAX = 255;
 /** No setting allows a longer key, so a longer rule covers nothing. */
 const RULE_CHARS_MAX = 1_024;
 const SETS_SHOWN = 3;

@@ -10,7 +10,7 @@ const METERS_MAX = 4_096;
 const PERSONS_MAX = 65_536;
 /** Limits for an address whose requests have no valid token although one is needed. Most of them are refused, but each costs
  *  the node as much as a read. */
-const UNAUTHENTICATED_LIMITS: Limits = { reads: 100, writes: 100 };
+export const UNAUTHENTICATED_LIMITS = { reads: 100, writes: 100 } satisfies Limits;
 
 /** Finds the rate limiter (`Meter`) of each caller. The limits are cluster-wide settings, but each node counts only its own requests. */
 export class Meters {

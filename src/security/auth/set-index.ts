@@ -5,10 +5,10 @@ import { RULES_OF_PATTERN_MAX } from "./key-rules.ts";
 // Pure: an inverted index of the sets under one prefix, from each element to the names of the sets that have it.
 
 /** What a set takes in memory, and what each of its elements takes, besides their characters. */
-const SET_BYTES = 256;
-const ELEMENT_BYTES = 320;
+export const SET_BYTES = 256;
+export const ELEMENT_BYTES = 320;
 /** No usable claim is longer. */
-const ELEMENT_CHARS_MAX = 255;
+export const ELEMENT_CHARS_MAX = 255;
 
 /** The sets that have one element. */
 interface Joined {

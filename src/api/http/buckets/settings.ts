@@ -21,6 +21,7 @@ import { settingsRequest } from "./schemas.ts";
 
 // The handlers that read and change a bucket's settings: TTL, type, quota and history.
 
+export const BUCKET_TTL_MS_MIN = 1_000;
 /** The most attempts to propose a change while concurrent changes of the same bucket win. */
 const ATTEMPTS_MAX = 4;
 
@@ -72,7 +73,8 @@ function changeOf(
   { ttl, type, quota, history }: z.infer<typeof settingsRequest>,
 ): (old: Settings) => Settings {
   const ttlMs = typeof ttl === "string" ? parseTtlMs(ttl) : ttl;
-  if (ttlMs && ttlMs < 1_000) throw new InputError("bad-ttl", "a bucket's ttl must be between 1s and 3650d");
+  if (ttlMs && ttlMs < BUCKET_TTL_MS_MIN)
+    throw new InputError("bad-ttl", "a bucket's ttl must be between 1s and 3650d");
   const named = {
     ...(type !== undefined && { type }),
     ...(quota !== undefined && { quotaBytes: quota === null ? null : parseSizeBytes(quota) }),

@@ -38,7 +38,7 @@ export const TEXT_TYPES = {
 const LIMIT = { bytes: TEXT_BYTES_MAX, slug: "body-too-large", setting: "of a text" } as const;
 
 /** The most readers that watch texts at one node. Each costs a connection, and no memory for events. */
-const WATCHERS_MAX = 1_000;
+export const WATCHERS_MAX = 1_000;
 
 /** `GET /v1/config/texts` */
 export function listTexts(api: Api, call: HttpRequest): Response {

@@ -11,9 +11,9 @@ import { type Api, baseHeaders } from "./api.ts";
 // Helpers for the handlers that change the cluster's configuration: proposals to the leader, version conditions and redirects.
 
 /** Longer than two elections at the usual settings. */
-const TIMEOUT_MS = 5_000;
+export const TIMEOUT_MS = 5_000;
 /** The same as for data (db/consistency/levels.ts). */
-const TIMEOUT_MS_MAX = 30_000;
+export const TIMEOUT_MS_MAX = 30_000;
 /** Every body of these calls is small. */
 const SMALL = { bytes: 4_096, slug: "body-too-large", setting: "of this call" } as const;
 

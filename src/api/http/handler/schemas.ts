@@ -17,6 +17,9 @@ import { OPS_MAX, opSchema, valueSchema } from "./op-schemas.ts";
 
 // The schemas of request bodies. Requests are checked against them, and /openapi.json publishes them.
 
+export const BATCH_NAME_CHARS_MAX = 128;
+export const LOGIN_TOKEN_CHARS_MAX = 4_000;
+
 const counterPlace = z
   .strictObject({ bucket: z.string(), key: z.string(), path: z.array(z.string()).max(MAX_DEPTH).optional() })
   .openapi({ description: "A counter with bounds. `path` has the fields that lead to a counter in a map." });
@@ -131,7 +134,7 @@ const deviceOptions = {
   mark: z
     .strictObject({
       device: z.string().regex(DEVICE, { error: "must be 1 to 64 of A-Z a-z 0-9 _ -" }),
-      value: z.string().min(1).max(128).openapi({ description: "The name of this batch." }),
+      value: z.string().min(1).max(BATCH_NAME_CHARS_MAX).openapi({ description: "The name of this batch." }),
       after: z.string().optional().openapi({ description: "From the response to the device's last batch." }),
     })
     .optional()
@@ -233,7 +236,7 @@ export const limitsRequestSchema = z.strictObject(limitsSchema.shape).openapi("L
   description:
     "Limits for one caller at one node: reads, writes and sent bytes for each second, and how many streams and connections the caller may have open.",
 });
-export const loginSchema = z.strictObject({ token: z.string().max(4_000) }).openapi("Login");
+export const loginSchema = z.strictObject({ token: z.string().max(LOGIN_TOKEN_CHARS_MAX) }).openapi("Login");
 
 const cluster = clusterSchema.shape.name;
 const { id, region, zone, weight } = newMemberSchema.shape;

@@ -13,6 +13,8 @@ export const SCHEMA_TYPES = ["application/json", "application/schema+json"] as c
 
 /** Indentation isn't stored, so a body may be larger than a schema. */
 const LIMIT = { bytes: 8 * SCHEMA_BYTES_MAX, slug: "body-too-large", setting: "of a schema" } as const;
+export const DIGITS_MAX = 1_000;
+const TOO_MANY_DIGITS = new RegExp(`(?<!\\d)\\d{${DIGITS_MAX + 1}}`);
 
 /** Resolves with the compact text to store in the cluster state. Rejects with `bad-schema` if the schema could not be enforced, and with
  *  `level-not-final` if some node might not understand it. */
@@ -36,7 +38,8 @@ export async function readSchema(call: HttpRequest, state: ControlState): Promis
 
 function compacted(sent: string): string {
   // Reading a number takes time that is quadratic in its length.
-  if (/(?<!\d)\d{1001}/.test(sent)) throw new InputError("bad-schema", "a schema has at most 1000 digits in a row");
+  if (TOO_MANY_DIGITS.test(sent))
+    throw new InputError("bad-schema", `a schema has at most ${DIGITS_MAX} digits in a row`);
   return textAt(parseExact(sent), 0);
 }
 

@@ -28,7 +28,7 @@ import { grantView } from "./roles.ts";
 const ID_BYTES = 8;
 const SECRET_BYTES = 32;
 const TOKEN_TTL_MS = 30 * 86_400_000;
-const CERTIFICATE_TTL_MS = 365 * 86_400_000;
+export const CERTIFICATE_TTL_MS: number = 365 * 86_400_000;
 
 // ---- tokens
 

@@ -9,7 +9,7 @@ import { answerInvited } from "../startup/invitation.ts";
 import { makeJoinToken } from "./join-tokens.ts";
 
 /** The join token's lifetime is short: the node joins at once, or requests another token. */
-const TOKEN_MS = 60_000;
+export const TOKEN_MS = 60_000;
 
 /** `POST /cluster/invite`: describes the cluster to a node that has the cluster's secret, or gives that node a join token. */
 export async function invite(api: Api, call: HttpRequest): Promise<Response> {

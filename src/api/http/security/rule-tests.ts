@@ -31,7 +31,8 @@ export const caseSchema = z
       "`as` is the claim `sub`. `record` is `bucket/key`; a bucket's name asks about the whole bucket, and an empty text about all buckets.",
   });
 export type Case = z.infer<typeof caseSchema>;
-export const casesSchema = z.array(caseSchema).max(1_000);
+export const CASES_MAX = 1_000;
+export const casesSchema = z.array(caseSchema).max(CASES_MAX);
 
 const verdictSchema = z
   .object({

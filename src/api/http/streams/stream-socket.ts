@@ -21,13 +21,13 @@ export const STREAM_SOCKET = "/v1/streams";
 /** The requests that a client can make here: those whose response is a stream. */
 const STREAMS = ["GET /v1/changes", "POST /v1/query"];
 /** Streams on one socket. A higher limit lets a page watch more at once, but each stream costs the node as much as a connection. */
-const STREAMS_MAX = 100;
+export const STREAMS_MAX = 100;
 /** Bytes per stream that may be sent but unread. A larger window is faster over long distances, but slow readers cost more memory. */
 const UNREAD_BYTES_MAX = 2 ** 18;
 /** The longest piece of a stream. Other streams can send between two pieces. */
 const PIECE_BYTES = 2 ** 15;
 /** The longest message: the longest query, with each character escaped. */
-const MESSAGE_BYTES_MAX = 2 ** 21;
+export const MESSAGE_BYTES_MAX: number = 2 ** 21;
 /** A socket without streams is closed after this time, like an idle connection. */
 const IDLE_MS = 65_000;
 

@@ -33,7 +33,7 @@ const MATCHES = new Set(["~", "!~", "~*", "!~*"]);
 const ENDS = new Set([",", ")", "]", "(", "[", "::", ".", ":=", "=>", ";"]);
 
 /** The deepest nesting of expressions. SQLite refuses deeper ones, too. */
-const DEPTH_MAX = 200;
+export const DEPTH_MAX = 200;
 
 /** The base of the parser: reads operators and their operands by precedence, infers their types, and rewrites them for SQLite. */
 export abstract class Operators {

@@ -30,7 +30,7 @@ const TOKENS = new RegExp(
   "y",
 );
 
-const PARAMS_MAX = 1_000;
+export const PARAMS_MAX = 1_000;
 /** The longest statement that the query engine takes. A statement with more tokens than this is too long, whatever they are. */
 export const STATEMENT_CHARS_MAX = 65_536;
 

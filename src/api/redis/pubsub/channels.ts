@@ -6,7 +6,7 @@ import type { Words } from "../command-reader.ts";
 
 // A channel has the name rules and the rights of a key, in a bucket that stores nothing.
 
-const MESSAGE_BYTES_MAX = 2 ** 20;
+export const MESSAGE_BYTES_MAX: number = 2 ** 20;
 
 type Node = Pick<LocalShard, "config" | "plane">;
 

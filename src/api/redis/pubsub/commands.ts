@@ -15,7 +15,7 @@ import { LISTED_BYTES_MAX, listedBytesOf } from "./subscriptions.ts";
 // can have it too.
 
 /** The most names in a command. PUBSUB sends its names to all nodes. */
-const NAMES_MAX = { subscribe: 10_000, pubsub: 1_000 };
+export const NAMES_MAX = { subscribe: 10_000, pubsub: 1_000 };
 
 export const PUBSUB_COMMANDS: readonly string[] = [
   ...["", "p", "s"].flatMap((prefix) => [`${prefix}subscribe`, `${prefix}unsubscribe`]),

@@ -9,20 +9,20 @@ import type { Batch, Publication, Receipt } from "./calls.ts";
 // names the receiver's run and a time on the receiver's own clock. The first contact is an empty batch, whose receipt tells both.
 
 /** A message is dropped for a destination that has accepted nothing for this time since the message was published. */
-const GIVE_UP_MS = 5_000;
+export const GIVE_UP_MS = 5_000;
 /** A batch has at least this time for its way, even if its first message is about to be dropped. */
-const TRANSIT_MS = 2_000;
+export const TRANSIT_MS = 2_000;
 /** After this time without a response, the other route is tried too. */
 export const HEDGE_MS = 1_000;
 /** The pause of a route after a failure, and between two questions to a node that has no Redis port. */
 const FAILED_PAUSE_MS = 250;
 const NO_PORT_PAUSE_MS = 1_000;
 /** A batch ends with the message that reaches this size. More: faster over long distances; less: less delay for other traffic. */
-const BATCH_BYTES = 2 ** 18;
+export const BATCH_BYTES: number = 2 ** 18;
 /** What a message takes in memory besides its strings. */
 const ENTRY_BYTES = 160;
 /** Publishers wait while a reachable destination is behind by this part of the queue's limit. */
-const BACKLOG_SHARE = 1 / 8;
+export const BACKLOG_SHARE = 1 / 8;
 
 export type Route = "direct" | "detour";
 

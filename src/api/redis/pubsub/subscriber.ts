@@ -9,9 +9,9 @@ import { costOf, type Listener } from "./subscriptions.ts";
 
 // The subscriptions of one connection, with their limits and their rights.
 
-const SUBSCRIPTIONS_MAX = 100_000;
+export const SUBSCRIPTIONS_MAX = 100_000;
 /** The most cost (`costOf`) of the patterns of a connection, and of the different patterns of a node. */
-const PATTERN_COST_MAX = { connection: 4_096, node: 16_384 };
+export const PATTERN_COST_MAX = { connection: 4_096, node: 16_384 };
 /** What a subscription takes in memory besides its name. */
 const SUBSCRIPTION_BYTES = 320;
 const PREFIXES: Readonly<Record<Kind, string>> = { channel: "", pattern: "p", shard: "s" };

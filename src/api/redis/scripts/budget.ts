@@ -18,7 +18,7 @@ interface Limits {
 }
 
 const QUICK: Limits = { steps: 1_000_000, ms: 50 };
-const FULL: Limits = { steps: 50_000_000, ms: 750 };
+export const FULL: Limits = { steps: 50_000_000, ms: 750 };
 const REST_MS = 50;
 /** A step of counted-work.ts is about this many of the engine's. */
 const STEPS_PER_COUNTED_STEP = 10;

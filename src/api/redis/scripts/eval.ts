@@ -12,8 +12,8 @@ import { mustAllowScripts, sha1Of, sourceOf } from "./source.ts";
 /** What work outside the engine counts. With the full budget, a script can make nearly 10,000 calls, and pass them
  *  about as many arguments and bytes as a transaction may have. */
 const STEPS = { run: 10_000, call: 4_000, argument: 300, argumentByte: 3, replyByte: 0.5 };
-const LOG_LINES_PER_SECOND = 10;
-const LOG_LINE_BYTES = 1_024;
+export const LOG_LINES_PER_SECOND = 10;
+export const LOG_LINE_BYTES = 1_024;
 
 type ScriptEnv = Program["local"]["env"];
 

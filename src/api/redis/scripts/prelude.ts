@@ -5,7 +5,7 @@
 // overflows Lua's stack on nested tables.
 
 /** How deeply the tables of a reply may be nested. */
-const DEPTH_MAX = 64;
+export const DEPTH_MAX = 64;
 
 export const PRELUDE: string = String.raw`
 local protected, format, toNumber, command, setresp = pcall, string.format, tonumber, redis.pcall, redis.setresp

@@ -15,7 +15,7 @@ export const STANDARD_HEADERS: readonly string[] = [
 ];
 const META = "x-amz-meta-";
 /** As in S3. */
-const META_BYTES_MAX = 2 * 2 ** 10;
+export const META_BYTES_MAX: number = 2 * 2 ** 10;
 const HEADERS_BYTES_MAX = 8 * 2 ** 10;
 
 /** Headers that are rejected rather than ignored: a client that requests protection must not believe that it got it. */

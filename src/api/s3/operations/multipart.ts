@@ -34,9 +34,9 @@ import { change, sourceOf } from "./writes.ts";
 
 // S3's multipart uploads: create an upload, upload or copy its parts, list them, and complete or abort the upload.
 
-const PART_BYTES_MIN = 5 * 2 ** 20;
+export const PART_BYTES_MIN: number = 5 * 2 ** 20;
 /** A node has the list of an object's chunks in memory while it serves the object. */
-const OBJECT_BYTES_MAX = 2 ** 40;
+export const OBJECT_BYTES_MAX: number = 2 ** 40;
 const MD5 = /^[0-9a-f]{32}$/;
 
 async function uploadOf(exchange: RequestContext): Promise<Upload> {

@@ -15,7 +15,7 @@ import { type Element, parseXml } from "../wire/xml.ts";
 /** As in S3, for one PUT or one part. */
 export const UPLOAD_BYTES_MAX: number = 5 * 2 ** 30;
 /** 10,000 parts with their checksums, or 1,000 long keys. */
-const XML_BYTES_MAX = 4 * 2 ** 20;
+export const XML_BYTES_MAX: number = 4 * 2 ** 20;
 /** A setting is checked in one turn of the event loop, and its concurrent values must fit into one record. */
 export const SETTING_BYTES_MAX: number = 256 * 2 ** 10;
 

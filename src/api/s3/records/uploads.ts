@@ -21,7 +21,7 @@ import {
 import type { ObjectStorage } from "./object-storage.ts";
 
 /** An upload that is never completed expires after this time, with its parts. */
-const UPLOAD_TTL_MS = 7 * 86_400_000;
+export const UPLOAD_TTL_MS: number = 7 * 86_400_000;
 const PARTS_AT_ONCE = 500;
 /** In a home, an id ends with the hash tag of its object, so that `Complete` finds the parts' chunks in the object's shard. */
 const ID = /^[0-9a-f]{32}(?:-[0-9a-f]{2})?$/;

@@ -15,9 +15,9 @@ export type CorsRule = {
 };
 
 /** As in S3. */
-const RULES_MAX = 100;
+export const RULES_MAX = 100;
 /** Limited, because each header name in a request is compared with the names in every rule. */
-const HEADERS_MAX = 100;
+export const HEADERS_MAX = 100;
 
 const headerName = z.string().regex(/^[\w!#$%&'*+.^`|~-]{1,128}$/, "this is not a valid header name");
 const headerNames = repeated(headerName).refine(({ length }) => length <= HEADERS_MAX, `name ${HEADERS_MAX} at most`);

@@ -8,7 +8,7 @@ import { checkedTags, OBJECT_TAGS_MAX, type Tag, tagSchema } from "./tags.ts";
 
 export const DAY_MS = 86_400_000;
 /** As in S3. */
-const RULES_MAX = 1_000;
+export const RULES_MAX = 1_000;
 const ID_CHARS_MAX = 255;
 /** Keeps every expiry time within the range of valid dates. */
 const DAYS_MAX = 1_000_000;

@@ -11,8 +11,8 @@ export type Tag = { readonly Key: string; readonly Value: string };
 
 export const OBJECT_TAGS_MAX = 10;
 export const BUCKET_TAGS_MAX = 50;
-const KEY_CHARS_MAX = 128;
-const VALUE_CHARS_MAX = 256;
+export const KEY_CHARS_MAX = 128;
+export const VALUE_CHARS_MAX = 256;
 
 export const tagSchema: z.ZodType<Tag> = z.strictObject({ Key: z.string(), Value: z.string() });
 const setSchema = z.strictObject({ Tag: repeated(tagSchema) });

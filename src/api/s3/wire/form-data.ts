@@ -3,7 +3,7 @@ import { bodyIncomplete } from "../../listener/body.ts";
 import { s3Error } from "./errors.ts";
 
 /** Kept small, because a node reads the fields before it has authenticated the sender. */
-const FIELDS_BYTES_MAX = 64 * 2 ** 10;
+export const FIELDS_BYTES_MAX: number = 64 * 2 ** 10;
 const LINE_END = utf8("\r\n");
 const HEAD_END = utf8("\r\n\r\n");
 

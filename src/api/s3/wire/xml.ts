@@ -73,7 +73,7 @@ export class Element {
 
 const DEPTH_MAX = 8;
 /** The largest request names 10,000 parts, each with its number, its ETag and checksums. */
-const ELEMENTS_MAX = 100_000;
+export const ELEMENTS_MAX = 100_000;
 /** The longest text is a key in which each character is escaped. */
 const ESCAPED_TEXT_MAX = 65_536;
 /** Characters that are read between two pauses. */

@@ -19,7 +19,7 @@ export interface Row {
 }
 
 /** The largest size of a row. A larger one means that a quote was never closed, so that the rest of the file seems to be in one cell. */
-const ROW_BYTES_MAX = 16 * 1024 ** 2;
+export const ROW_BYTES_MAX: number = 16 * 1024 ** 2;
 const LINE_END = /\r\n|\r|\n/g;
 
 /** The error for a file that isn't valid CSV with this separator. */

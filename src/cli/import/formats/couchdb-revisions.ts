@@ -9,7 +9,7 @@ import { isObject, valueAt } from "../members.ts";
 // A backup or a change feed can have several revisions of a document. This module keeps the revision that CouchDB would return.
 
 /** Limits the memory for documents that occur more than once. The entries of their `_revisions` count, too. */
-const REVISIONS_MAX = 2_000_000;
+export const REVISIONS_MAX = 2_000_000;
 /** Enough for 60 million documents. */
 const FILTER_BYTES_MAX = 128 * 1024 ** 2;
 

@@ -7,7 +7,7 @@ import { isFullBackup, type Manifest, type StoredManifest } from "./manifest.ts"
 // The retention policy of backups, and garbage collection of the files that no backup refers to.
 
 const DAY_MS = 86_400_000;
-const WEEK_MS = 7 * DAY_MS;
+export const WEEK_MS: number = 7 * DAY_MS;
 
 export interface Removed {
   readonly backups: number;

@@ -41,9 +41,9 @@ export function turnOf({ everyMs, lastMs, sinceMs, hurriedMs = null, ...position
   return Math.min(usualMs, hurriedMs + before * Math.min(laterMs, HURRIED_LATER_MS));
 }
 
-const INTERVAL_MS_MIN = 60_000;
+export const INTERVAL_MS_MIN = 60_000;
 /** How many backups are made within the log's retention time. */
-const BACKUPS_OF_LOG = 3;
+export const BACKUPS_OF_LOG = 3;
 
 /** Returns the time between backups: the configured interval, or less if the log is short. A backup needs the changes since the previous
  *  backup, or moments between the two could not be restored. */
@@ -68,8 +68,8 @@ export function lastOf(times: readonly number[], nowMs: number, everyMs: number)
   return known.length === 0 ? null : Math.max(...known);
 }
 
-const LATE_INTERVALS = 3;
-const LATE_MS_MIN = 2 * 3_600_000;
+export const LATE_INTERVALS = 3;
+export const LATE_MS_MIN: number = 2 * 3_600_000;
 
 /** The age at which the newest backup counts as too old. */
 export function lateAfterMs(everyMs: number): number {

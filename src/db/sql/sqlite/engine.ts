@@ -27,10 +27,10 @@ export interface EngineLimits {
   readonly waitingMax: number;
 }
 
-const LIMITS: EngineLimits = { runMs: 5_000, atOnce: 4, waitingMax: 200 };
+export const LIMITS: EngineLimits = { runMs: 5_000, atOnce: 4, waitingMax: 200 };
 /** If a statement still runs this long after it was interrupted, its process is killed. */
 const GRACE_MS = 1_000;
-const ATTACHED_MAX = 10;
+export const ATTACHED_MAX = 10;
 
 /** The final reply to a call. */
 type FinalReply = Exclude<QueryReply, { readonly rows: unknown } | { readonly isUp: true }>;

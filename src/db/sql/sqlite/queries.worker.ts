@@ -8,7 +8,7 @@ import { NotPreparedError } from "../../../storage/sqlite/engines.ts";
 import type { ResultColumn, RowChange, SqlValue } from "../api.ts";
 import { differences, nameRows, type SentRow } from "../result-diff.ts";
 import type { BoundValue } from "../statement.ts";
-import { type Prepared, Reader, type TableSource } from "./reader.ts";
+import { type Prepared, RESULT_BYTES_MAX, RESULT_ROWS_MAX, Reader, type TableSource } from "./reader.ts";
 
 // A process that runs statements, so that no statement can block the node, use up its memory or crash it.
 
@@ -40,8 +40,6 @@ export type QueryReply =
   | { readonly id: number; readonly changes: readonly RowChange[] }
   | { readonly id: number; readonly slug: string; readonly message: string };
 
-const ROWS_MAX = 50_000;
-const BYTES_MAX = 8 * 2 ** 20;
 const PART_ROWS = 250;
 /** With this priority the process gets a third of the normal share when the processor is busy. */
 const NICENESS = 5;
@@ -63,7 +61,7 @@ async function run(job: RunJob): Promise<void> {
   running.set(job.id, reader);
   let result: [Prepared, Rows];
   try {
-    const prepared = await reader.prepare(job.sql, job.bare, ROWS_MAX + 1);
+    const prepared = await reader.prepare(job.sql, job.bare, RESULT_ROWS_MAX + 1);
     await reader.fill(new Map(job.ranges));
     result = [prepared, await readRows(job, reader, prepared).finally(() => reader.empty())];
   } finally {
@@ -92,11 +90,11 @@ class Refusal extends Error {
 }
 
 async function readRows({ params }: RunJob, reader: Reader, prepared: Prepared): Promise<SqlValue[][]> {
-  const rows = await reader.read(prepared, params, BYTES_MAX);
-  if (rows && rows.length <= ROWS_MAX) return rows;
+  const rows = await reader.read(prepared, params, RESULT_BYTES_MAX);
+  if (rows && rows.length <= RESULT_ROWS_MAX) return rows;
   throw new Refusal(
     "too-many-rows",
-    `the result has more than ${ROWS_MAX} rows or ${BYTES_MAX / 2 ** 20} MiB: narrow the query with WHERE or LIMIT`,
+    `the result has more than ${RESULT_ROWS_MAX} rows or ${RESULT_BYTES_MAX / 2 ** 20} MiB: narrow the query with WHERE or LIMIT`,
   );
 }
 

@@ -28,8 +28,10 @@ export interface TableSource {
 /** Beyond this the sqlite3 library rounds integers. */
 const SAFE = Number.MAX_SAFE_INTEGER;
 
+export const RESULT_ROWS_MAX = 50_000;
+export const RESULT_BYTES_MAX: number = 8 * 2 ** 20;
 /** The longest value or row. SQLite has this limit for each connection. */
-const VALUE_BYTES = 2 ** 20;
+export const VALUE_BYTES: number = 2 ** 20;
 const PREPARED_MAX = 32;
 
 /** A connection that can only read the given tables. Each table has a file of its own. */

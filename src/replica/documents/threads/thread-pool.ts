@@ -8,7 +8,7 @@ import { Thread, type ThreadLimits } from "./thread.ts";
 
 // A pool of worker threads that isolates the document engines from the node's memory and event loop.
 
-const CALL_MS = 30_000;
+export const CALL_MS = 30_000;
 /** How many documents may have a dedicated thread, because one of their calls terminated a thread. A thread takes 40
  *  MB. */
 const ISOLATED_MAX = 4;

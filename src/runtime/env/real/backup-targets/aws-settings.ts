@@ -33,7 +33,7 @@ export interface RoleSettings {
   readonly authorities: string | null;
 }
 
-const ATTEMPTS = 5;
+export const ATTEMPTS = 5;
 const CONTAINER_VARIABLES = ["AWS_CONTAINER_CREDENTIALS_RELATIVE_URI", "AWS_CONTAINER_CREDENTIALS_FULL_URI"];
 const WEB_IDENTITY_VARIABLES = ["AWS_WEB_IDENTITY_TOKEN_FILE", "AWS_ROLE_ARN"];
 /** With these, a profile without keys gets them from a service or a program. */
