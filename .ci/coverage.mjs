@@ -17,3 +17,7 @@ for (const [file, { lines }] of Object.entries(JSON.parse(readFileSync(path, "ut
 console.log("ci: lines that tests ran (end-to-end tests and long simulations aren't counted):");
 for (const [folder, { covered, total }] of [...folders].sort(([a], [b]) => (a < b ? -1 : 1)))
   console.log(`ci: ${String(Math.round((100 * covered) / total)).padStart(5)} %  ${folder}`);
+const totalOf = (name) => [...folders.values()].reduce((sum, lines) => sum + lines[name], 0);
+console.log(
+  `ci: ${((100 * totalOf("covered")) / totalOf("total")).toFixed(1).padStart(5)} %  of all ${totalOf("total")} lines`,
+);

@@ -259,6 +259,8 @@ describe.skipIf(CHROMIUM === "")("operating from the console (skipped without ch
     await expectAccessible();
     await expectNarrowWindowFits();
 
+    const reader = await pageOf("reader");
+    onTestFinished(() => reader.close());
     await open("roles", reader);
     await shows("You may not list roles: that needs the right admin.", reader);
     await shows("You may not list issuers: that needs the right admin.", reader);
