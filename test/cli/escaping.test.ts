@@ -136,6 +136,10 @@ test("no code of the CLI prints past Output", () => {
     /\bstd(?:out|err)\b(?!\.isTTY)|\bconsole\.\w+\(|\bstandardOutput\b|\bemitWarning\b|\bwrite\w*\(\s*[12]\s*,|\/dev\/(?:tty|fd)|node:(?:tty|readline|console)/;
   const files = readdirSync(folder, { recursive: true, encoding: "utf8" }).filter((file) => file.endsWith(".ts"));
   expect(files.filter((file) => printing.test(readFileSync(join(folder, file), "utf8"))).sort()).toEqual([
+    // It gives the stream to an Output.
+    "apply/apply-to-dev.ts",
+    // It captures what a configuration file prints, and passes that to `printNotes`.
+    "apply/read-file.ts",
     // It only asks whether the terminal is still there.
     "node/hang-ups.ts",
     "output/output.ts",

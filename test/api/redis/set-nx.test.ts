@@ -175,6 +175,8 @@ it("clients at all nodes take a lock in turns while its bucket moves", () =>
   withMajority(
     async (c) => {
       await setHome(c, "eu", { buckets: ["eu-"], regions: { eu: 3 }, shards: 2 });
+      // Only a bucket with a record can move, and the lock may be free at that moment.
+      await (await connect(c, "eu1")).send("SET other 1");
       let [isMoving, holders] = [true, 0];
       const turns = { before: 0, after: 0 };
       const takeTurns = async (node: string): Promise<void> => {
