@@ -86,7 +86,6 @@ test("a client that openapi-typescript generates compiles the manual's example r
       "docs/build/http.md: a program computes the request of urlopen()",
       "docs/build/users.md: not the main API: http://127.0.0.1:7010/token",
       "docs/build/writes.md: a program computes the request of fetch()",
-      "docs/protocols/bucket-settings.md: not the main API: http://127.0.0.1:9000/photos/cat.jpg",
       "docs/protocols/key-server.md: not the main API: http://127.0.0.1:11371/pks/forget",
       "docs/protocols/services.md: not the main API: http://127.0.0.1:8500/v1/agent/service/register",
       "docs/protocols/services.md: not the main API: http://127.0.0.1:8500/v1/agent/check/pass/service:web-1",

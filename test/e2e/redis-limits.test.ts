@@ -31,7 +31,8 @@ it("a client that ends its side of the connection gets all replies", async () =>
 
 it("a pipeline of slow reads lets other clients have their turn", async () => {
   const [busy, other] = [await connectTo(node.port), await connectTo(node.port)];
-  const [first, rest] = [busy.send("SCARD set"), busy.pipeline(...times(400, "SCARD set"), "GET turn")];
+  // Long enough for the other client's commit, and short enough for one read of the socket.
+  const [first, rest] = [busy.send("SCARD set"), busy.pipeline(...times(2_000, "SCARD set"), "GET turn")];
   expect(await first).toBe(20_000);
   await other.send("SET turn taken");
   expect((await rest).at(-1)).toBe("taken");
