@@ -87,11 +87,6 @@ export default defineConfig({
       "test/api/http/traffic/each-file.setup.ts",
       ...(process.env.HTTP_SHARDS ? ["test/api/http/in-home/each-file.setup.ts"] : []),
     ],
-    coverage: {
-      provider: "v8",
-      include: [IS_BUILT ? "dist/{crdt,gossip,src}/**/*.js" : "{crdt,gossip,src}/**/*.{ts,tsx}"],
-      reportsDirectory: "dist/coverage",
-    },
     reporters: ["default", "./test/skipped.reporter.ts"],
   },
 });
