@@ -37,16 +37,19 @@ describe.each(SETUPS)("conflicts $name", ({ open }) => {
     await expect(conflicts.list(context, { limit: 0 })).rejects.toMatchObject({ slug: "bad-parameter" });
   });
 
-  it("are explained, settled and brought back one by one", async () => {
-    const conflicts = await inConflict();
-    const { conflict: id } = json(await conflicts.explain(context, { bucket: "b", key: "c" }));
-    expect(json(await conflicts.get(context, id))).toMatchObject({ id, key: "c", shown: "us" });
-    const { view } = await conflicts.resolve(contextWith({ reason: "agreed" }), { id, resolution: { value: "both" } });
-    expect(json(view)).toMatchObject({ settled: true, shown: "both" });
-    expect(json(await conflicts.settled(context, id))).toMatchObject({ values: 2, by: { reason: "agreed" } });
-    await expect(conflicts.get(context, id)).rejects.toMatchObject({ slug: "settled" });
-    expect(json((await conflicts.undo(context, { id })).view)).toMatchObject({ undone: id, shown: expect.any(String) });
-    expect(json(await conflicts.summary(context)).open).toBe(5);
+  it("are explained, resolved and restored one by one, through HTTP's forwarding", async () => {
+    const eu = open(0);
+    await quarrel(eu, open(1), KEYS);
+    const { node, db } = eu;
+    const { conflict: id } = await node.json("GET", "/v1/explain/b/c");
+    const path = `/v1/conflicts/${id}`;
+    expect(await node.json("GET", path)).toMatchObject({ id, key: "c", shown: "us" });
+    const resolved = await node.json("POST", `${path}/resolve`, { value: "both", reason: "agreed" });
+    expect(resolved).toMatchObject({ settled: true, shown: "both" });
+    expect(await node.json("GET", `${path}/settled`)).toMatchObject({ values: 2, by: { reason: "agreed" } });
+    expect(await node.json("GET", path)).toMatchObject({ type: "settled" });
+    expect(await node.json("POST", `${path}/undo`, {})).toMatchObject({ undone: id, shown: expect.any(String) });
+    expect(json(await db.conflicts.summary(context)).open).toBe(5);
   });
 
   it("are settled together by a rule, but not in a dry run", async () => {
@@ -69,13 +72,15 @@ describe.each(SETUPS)("conflicts $name", ({ open }) => {
   });
 
   it("keep to the caller's rights", async () => {
-    const conflicts = await inConflict();
+    const eu = open(0);
+    await quarrel(eu, open(1), KEYS);
+    const { conflicts, router } = eu.db;
     const ada = contextWith({ caller: new Principal("ada", [{ verb: "read", bucketPrefix: "b", keyPattern: "c" }]) });
     const own = json(await conflicts.list(ada)).conflicts;
     expect(keysOf(own)).toEqual(["c"]);
     for (const refused of [
-      () => conflicts.explain(ada, { bucket: "b", key: "a" }),
-      () => conflicts.resolve(ada, { id: own[0].id, resolution: { take: "shown" } }),
+      () => conflicts.explainAt(router.everywhere, ada, { bucket: "b", key: "a" }),
+      () => conflicts.resolveAt(router.everywhere, ada, { id: own[0].id, resolution: { take: "shown" } }),
       () => conflicts.resolveAll(ada, {}, { take: "shown", isDryRun: false }),
       () => conflicts.simulate(ada, { place: { bucket: "b" }, policy: { show: "lww" } }).next(),
     ])

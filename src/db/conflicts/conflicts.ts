@@ -4,23 +4,36 @@ import type { RowKey } from "../../storage/store.ts";
 import { mustBeReadable } from "../consistency/readiness.ts";
 import type { Context } from "../context.ts";
 import { checkBucket, checkKey } from "../keys.ts";
+import type { LocalShard } from "../local-shard.ts";
 import type { Router } from "../router/router.ts";
 import { RawJson, type View } from "../values/json.ts";
 import { type EventFilter, eventsOf, type Listener, MergedEvents, StreamCount } from "./events.ts";
-import { type ConflictQuery, conflictsPage, filterOf, joinCounts, summaryOf, summaryView } from "./listing.ts";
+import { explainKey } from "./explain.ts";
+import {
+  type ConflictQuery,
+  conflictsPage,
+  filterOf,
+  getConflict,
+  joinCounts,
+  summaryOf,
+  summaryView,
+} from "./listing.ts";
 import { type MergedPage, mergedPage } from "./merged-pages.ts";
 import type { Outcome } from "./open-conflict.ts";
-import { type BulkResolution, type ResolveRequest, type Rule, settleByRule } from "./resolve.ts";
-import { callAll, isLocal, omissionsView, type Scope, scopeOf, shardOfConflict } from "./scope.ts";
-import { COUNTS, EVENTS, EXPLAIN, GET, PAGE, RESOLVE, SETTLE, SETTLED, SIMULATE, UNDO } from "./shard-ops.ts";
+import { type BulkResolution, type ResolveRequest, type Rule, resolveConflict, settleByRule } from "./resolve.ts";
+import { callAll, isLocal, omissionsView, type Scope, scopeOf } from "./scope.ts";
+import { COUNTS, EVENTS, PAGE, SETTLE, SIMULATE } from "./shard-ops.ts";
 import { addTallies, type Differences, NO_TALLIES, type SimulationRequest, totalsOf } from "./simulation.ts";
-import type { UndoRequest } from "./undo.ts";
+import { getSettled, type UndoRequest, undoSettling } from "./undo.ts";
 
 /** These writes take no idempotency key, so they must not be retried at a second holder. */
 const NO_REPEAT = { mayRepeat: false };
 
 /** Lists, explains and resolves records with concurrent values. Responses that span all buckets name the shards (`missing`) and the
- *  homes (`elsewhere`) that they leave out. */
+ *  homes (`elsewhere`) that they leave out.
+ *
+ *  The methods that end in `At` are about one key, and run on the given replica. HTTP has forwarded the request to that replica, so
+ *  routing it again could send it back, or to a holder with another journal. */
 export class Conflicts {
   readonly #router: Router;
   readonly #streams = new StreamCount();
@@ -67,26 +80,28 @@ export class Conflicts {
   }
 
   /** One conflict, with the value before the conflict and the merge proposal based on that value. */
-  async get(context: Context, id: string): Promise<View> {
+  async getAt(local: LocalShard, context: Context, id: string): Promise<View> {
     context.caller.mustAnyRecord("read");
-    return this.#router.one(shardOfConflict(this.#router, id), GET, context, id);
+    await mustBeReadable(local);
+    return getConflict(local, context, id);
   }
 
   /** The write that resolved a conflict, and the values that it removed. */
-  async settled(context: Context, id: string): Promise<View> {
+  async settledAt(local: LocalShard, context: Context, id: string): Promise<View> {
     context.caller.mustAnyRecord("read");
-    return this.#router.one(shardOfConflict(this.#router, id), SETTLED, context, id);
+    await mustBeReadable(local);
+    return getSettled(local, context, id);
   }
 
-  async resolve(context: Context, request: ResolveRequest): Promise<Outcome> {
+  async resolveAt(local: LocalShard, context: Context, request: ResolveRequest): Promise<Outcome> {
     context.caller.mustAnyRecord("resolve");
-    return this.#router.one(shardOfConflict(this.#router, request.id), RESOLVE, context, request, NO_REPEAT);
+    return resolveConflict(local, context, request);
   }
 
   /** Restores the values that were removed when a conflict was resolved. */
-  async undo(context: Context, request: UndoRequest): Promise<Outcome> {
+  async undoAt(local: LocalShard, context: Context, request: UndoRequest): Promise<Outcome> {
     context.caller.mustAnyRecord("resolve");
-    return this.#router.one(shardOfConflict(this.#router, request.id), UNDO, context, request, NO_REPEAT);
+    return undoSettling(local, context, request);
   }
 
   /** Resolves one page of the conflicts that the query selects, by one rule. */
@@ -125,11 +140,12 @@ export class Conflicts {
     return { dryRun, settled, left, cursor, ...omissionsView(scope, missing) };
   }
 
-  /** Explains a key's current value, as one of its holders sees it. */
-  async explain(context: Context, key: RowKey): Promise<View> {
-    checkKey(key.key, this.#router.everywhere.config.limits.keyBytes);
+  /** Explains a key's current value, as this replica sees it. */
+  async explainAt(local: LocalShard, context: Context, key: RowKey): Promise<View> {
+    checkKey(key.key, local.config.limits.keyBytes);
     context.caller.mustRecord("read", checkBucket(key.bucket), key.key);
-    return this.#router.one(this.#router.shardOf(key), EXPLAIN, context, key);
+    await mustBeReadable(local);
+    return explainKey(local, context, key);
   }
 
   /** Reports what a policy would change, without setting it. Each shard tries it on its conflicts and journal, and the tallies add up. */

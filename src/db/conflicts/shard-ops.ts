@@ -1,28 +1,24 @@
 import { z } from "zod";
-import { InputError, present } from "../../core/kernel/assert.ts";
-import { concatBytes, fromUtf8, toBase64Url, utf8 } from "../../core/kernel/bytes.ts";
+import { InputError } from "../../core/kernel/assert.ts";
+import { concatBytes, fromUtf8 } from "../../core/kernel/bytes.ts";
 import { placeSchema, policySchema } from "../../core/metadata/schemas.ts";
 import { Unavailable } from "../../replica/api.ts";
 import { count, parseBody } from "../../runtime/transport/frames.ts";
 import { LinkError } from "../../runtime/transport/link.ts";
-import type { RowKey } from "../../storage/store.ts";
 import { mustBeReadable } from "../consistency/readiness.ts";
 import type { Context } from "../context.ts";
 import type { DatabaseDeps } from "../deps.ts";
 import { EventQueue } from "../event-queue.ts";
 import type { ShardOp } from "../router/shard-op.ts";
 import { type Codec, jsonIn, type ReceivedReply, type WireReply, type WireRequest } from "../router/wire.ts";
-import { parseJson, RawJson, toJson, type View } from "../values/json.ts";
+import { parseJson, RawJson, toJson } from "../values/json.ts";
 import { check } from "../values/validate.ts";
 import { JSON_TYPE } from "../values/values.ts";
 import { type ConflictEvent, type EventFilter, type EventSource, eventsOf, type Listener } from "./events.ts";
-import { explainKey } from "./explain.ts";
-import { type ConflictQuery, type Counts, countsOf, getConflict } from "./listing.ts";
+import { type ConflictQuery, type Counts, countsOf } from "./listing.ts";
 import { pageOfShard, type ShardPage } from "./merged-pages.ts";
-import type { Outcome } from "./open-conflict.ts";
-import { type BulkResolution, type ResolveRequest, type Rule, resolveConflict, settleListed } from "./resolve.ts";
+import { type BulkResolution, type Rule, settleListed } from "./resolve.ts";
 import { type Differences, linesOfDifferences, type SimulationRequest, simulateAt } from "./simulation.ts";
-import { getSettled, type UndoRequest, undoSettling } from "./undo.ts";
 
 // The operations on one shard's conflicts, and their codecs. Released nodes send requests in the public API's format, so the codecs use it.
 
@@ -31,8 +27,6 @@ const NDJSON = "application/x-ndjson";
 const SENDS_JSON = { "content-type": JSON_TYPE };
 /** Holders refuse these parameters on the routes of conflicts. */
 const NO_LEVELS = { r: undefined, w: undefined, timeoutMs: undefined };
-
-// ---- about many conflicts
 
 /** Reads a query from the parameters of a client or of another node. An invalid number becomes NaN, which the operation refuses. */
 export function queryFrom(parameters: { get(name: string): string | null | undefined }): ConflictQuery {
@@ -276,75 +270,4 @@ export const SIMULATE: ShardOp<SimulationRequest, Differences> = {
     }),
     output: (reply) => differencesIn(readerOf(reply)),
   },
-};
-
-// ---- about one key
-
-/** The codec of an operation that a holder handles like a client's request. Only the requesting node uses the codec. */
-function asRequest<I, O>(request: (input: I) => WireRequest, output: (view: View) => O): Codec<I, O> {
-  const unserved = (): never => present<never>(undefined, "the HTTP API answers requests about one key");
-  return {
-    request(input) {
-      const { parameters, ...rest } = request(input);
-      return { ...rest, parameters: { ...NO_LEVELS, ...parameters } };
-    },
-    input: unserved,
-    reply: unserved,
-    output({ body }) {
-      if (!(body instanceof Uint8Array)) throw new LinkError("the holder's answer is malformed");
-      return output(new RawJson(fromUtf8(body)));
-    },
-  };
-}
-
-function ofId(id: string, part = ""): WireRequest {
-  return { path: `${CONFLICTS}/${encodeURIComponent(id)}${part}`, named: id };
-}
-
-function posting(body: object, isDryRun: boolean | undefined): WireRequest {
-  return { headers: SENDS_JSON, parameters: { dryRun: isDryRun ? "true" : undefined }, body: JSON.stringify(body) };
-}
-
-const asView = (view: View): View => view;
-const asOutcome = (view: View): Outcome => ({ view });
-
-export const GET: ShardOp<string, View> = {
-  name: `get ${CONFLICTS}/{id}`,
-  isRead: true,
-  run: (local, context, id) => mustBeReadable(local).then(() => getConflict(local, context, id)),
-  codec: asRequest((id) => ofId(id), asView),
-};
-
-export const SETTLED: ShardOp<string, View> = {
-  name: `get ${CONFLICTS}/{id}/settled`,
-  isRead: true,
-  run: (local, context, id) => mustBeReadable(local).then(() => getSettled(local, context, id)),
-  codec: asRequest((id) => ofId(id, "/settled"), asView),
-};
-
-export const RESOLVE: ShardOp<ResolveRequest, Outcome> = {
-  name: `post ${CONFLICTS}/{id}/resolve`,
-  isRead: false,
-  run: resolveConflict,
-  codec: asRequest(
-    ({ id, resolution, isDryRun }) => ({ ...ofId(id, "/resolve"), ...posting(resolution, isDryRun) }),
-    asOutcome,
-  ),
-};
-
-export const UNDO: ShardOp<UndoRequest, Outcome> = {
-  name: `post ${CONFLICTS}/{id}/undo`,
-  isRead: false,
-  run: undoSettling,
-  codec: asRequest(({ id, isDryRun }) => ({ ...ofId(id, "/undo"), ...posting({}, isDryRun) }), asOutcome),
-};
-
-export const EXPLAIN: ShardOp<RowKey, View> = {
-  name: "get /v1/explain/{bucket}/{key}",
-  isRead: true,
-  run: (local, context, key) => mustBeReadable(local).then(() => explainKey(local, context, key)),
-  codec: asRequest(
-    ({ bucket, key }) => ({ path: `/v1/explain/${bucket}/`, parameters: { key64: toBase64Url(utf8(key)) } }),
-    asView,
-  ),
 };

@@ -1,7 +1,8 @@
-import { describe, expect, it } from "vitest";
+import { describe, expect, it, vi } from "vitest";
+import { present } from "../../../src/core/kernel/assert.ts";
 import type { Json } from "../../api/http/harness.ts";
 import type { SimCluster } from "../../sim/cluster.ts";
-import { founded, nodesIn, sendJson, setHome, settled } from "../../sim/homes.ts";
+import { founded, heldAt, nodesIn, runningAt, sendJson, setHome, settled } from "../../sim/homes.ts";
 import { everywhere, put } from "../../sim/scenarios/kit.ts";
 import { inCluster } from "../control-plane/clusters.ts";
 
@@ -77,6 +78,23 @@ describe("conflicts in a home of two regions that were cut off from each other f
       expect([all.settled.length, all.left]).toEqual([11, []]);
       await settled(c);
       expect(await listed(c, "")).toEqual([]);
+    }));
+
+  it("are looked up in each holder's own journal, even if that holder's disk is slow", () =>
+    withHome(2, {}, async (c) => {
+      await quarrel(c, ["k"]);
+      const id = (await c.request("ap1", { method: "GET", path: "/v1/kv/b/k" })).headers.get("starling-conflict");
+      await post(c, `/v1/conflicts/${id}/resolve`, { value: "both" });
+      await settled(c);
+      const shard = runningAt(c, "ap1").placement.shardOf({ bucket: "b", key: "k" });
+      const replicaAt = (node: string) => present(heldAt(c, node, shard), "it is a holder").replica;
+      // As if eu1 had received the resolution before the values.
+      vi.spyOn(replicaAt("eu1"), "journal").mockResolvedValue([]);
+      vi.spyOn(replicaAt("us1"), "degradation", "get").mockReturnValue("disk-slow");
+      expect(await read(c, `/v1/conflicts/${id}/settled`)).toMatchObject({ id, values: 2 });
+      const undone = await sendJson(c, "ap1", "POST", `/v1/conflicts/${id}/undo`, {});
+      expect([undone.status, undone.headers.get("starling-node")]).toEqual([200, "us1"]);
+      expect(undone.headers.has("starling-session")).toBe(true);
     }));
 
   it("are summed up in the order of their buckets, whichever shard has them", () =>

@@ -79,18 +79,18 @@ export function watchConflicts(api: Api, call: HttpRequest): Response {
 
 export async function getConflict(api: Api, call: HttpRequest, id: string): Promise<Response> {
   queryOf(call, []);
-  return jsonResponse(api, call, await api.db.conflicts.get(contextOf(call), id));
+  return jsonResponse(api, call, await api.db.conflicts.getAt(api, contextOf(call), id));
 }
 
 export async function getSettled(api: Api, call: HttpRequest, id: string): Promise<Response> {
   queryOf(call, []);
-  return jsonResponse(api, call, await api.db.conflicts.settled(contextOf(call), id));
+  return jsonResponse(api, call, await api.db.conflicts.settledAt(api, contextOf(call), id));
 }
 
 export async function explainKey(api: Api, call: HttpRequest): Promise<Response> {
   const { key, query } = keyOf(call, "/v1/explain", api.config.limits.keyBytes);
   checkParameters(query, ["key64"]);
-  return jsonResponse(api, call, await api.db.conflicts.explain(contextOf(call), key));
+  return jsonResponse(api, call, await api.db.conflicts.explainAt(api, contextOf(call), key));
 }
 
 export async function resolveConflict(api: Api, call: HttpRequest, id: string): Promise<Response> {
@@ -99,7 +99,7 @@ export async function resolveConflict(api: Api, call: HttpRequest, id: string): 
   return outcomeResponse(
     api,
     call,
-    await api.db.conflicts.resolve(withReason(call, reason), { id, resolution, isDryRun }),
+    await api.db.conflicts.resolveAt(api, withReason(call, reason), { id, resolution, isDryRun }),
   );
 }
 
@@ -117,7 +117,7 @@ export async function resolveConflicts(api: Api, call: HttpRequest): Promise<Res
 export async function undoResolution(api: Api, call: HttpRequest, id: string): Promise<Response> {
   const isDryRun = flagOf(queryOf(call, ["dryRun"]), "dryRun");
   const { reason } = check(bringBackSchema, await jsonBody(api, call), "bad-undo");
-  return outcomeResponse(api, call, await api.db.conflicts.undo(withReason(call, reason), { id, isDryRun }));
+  return outcomeResponse(api, call, await api.db.conflicts.undoAt(api, withReason(call, reason), { id, isDryRun }));
 }
 
 /** The response has the first differences and the totals. As NDJSON it has all differences, and the totals in the last line. */
