@@ -91,8 +91,8 @@ const ofReaders: readonly Mutant[] = [
     ["        this.isReady = false;\n        await", "        await"],
   ),
   changes("promise-returning-node-tells-old-records", drawn(28), [
-    "await mustBeReadable(local);",
-    "void mustBeReadable;",
+    "await prepareWhileReadable(local,",
+    "await ((_, prepare) => prepare())(local,",
   ]),
   inFile("src/api/http/documents/routes.ts")("promise-returning-node-shows-old-documents", drawn(1097), [
     "GET: read(respond(getDocument)),",

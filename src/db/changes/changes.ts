@@ -2,7 +2,7 @@ import { InputError } from "../../core/kernel/assert.ts";
 import { hasFeature } from "../../core/kernel/features.ts";
 import { homeOf } from "../../core/metadata/homes.ts";
 import { SUMMARY_DETAILS } from "../../replica/api.ts";
-import { mustBeReadable } from "../consistency/readiness.ts";
+import { prepareWhileReadable } from "../consistency/readiness.ts";
 import { meetForSnapshot } from "../consistency/session.ts";
 import type { Context } from "../context.ts";
 import { checkBucket } from "../keys.ts";
@@ -67,15 +67,17 @@ export class Changes {
     const local = this.#everywhere;
     local.replica.owners.mustServe(subscription.scope.bucket);
     const opening = startOf(local, subscription);
-    await mustBeReadable(local);
-    await meetForSnapshot(local, subscription.session, subscription.scope.bucket);
-    const release = this.#readers.take(caller, subscription.scope.bucket);
-    const start = await resolveStart(local, opening).catch((error: unknown) => {
-      release();
+    let release: (() => void) | undefined;
+    const start = await prepareWhileReadable(local, async () => {
+      await meetForSnapshot(local, subscription.session, subscription.scope.bucket);
+      release ??= this.#readers.take(caller, subscription.scope.bucket);
+      return resolveStart(local, opening);
+    }).catch((error: unknown) => {
+      release?.();
       throw error;
     });
     const feed = new Feed(local, { ...subscription, ...start });
-    feed.onEnd = release;
+    feed.onEnd = () => release?.();
     const textOf = makeTexts(local, subscription);
     const next = async (): Promise<string | null> => {
       const chunk = await feed.next();

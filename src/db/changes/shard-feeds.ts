@@ -9,7 +9,7 @@ import { count, parseBody } from "../../runtime/transport/frames.ts";
 import { LinkError } from "../../runtime/transport/link.ts";
 import { rangesSchema, scanning } from "../../security/auth/covered-keys.ts";
 import { bytesAtHolder } from "../../security/auth/stream-budget.ts";
-import { mustBeReadable } from "../consistency/readiness.ts";
+import { prepareWhileReadable } from "../consistency/readiness.ts";
 import { meetForSnapshot } from "../consistency/session.ts";
 import type { LocalShard } from "../local-shard.ts";
 import { problemOf } from "../problems.ts";
@@ -116,30 +116,34 @@ export class ShardFeeds {
     });
     if (!reached.here) return remoteFeed(reached.node, reached.channel, reached.first);
     const { here } = reached;
-    await mustBeReadable(this.#router.localShard(here));
-    await meetForSnapshot(this.#router.localShard(here), request.session, request.scope.bucket);
-    if (this.#isFull(here))
-      throw new Unavailable("too-many-streams", `a holder serves at most ${FEEDS_MAX} readers of shard ${shard.name}`);
-    const bytes = bytesAtHolder(request.scope.ranges, false);
-    if (!this.#router.everywhere.streamRoom.fits(bytes))
-      throw new Unavailable(
-        "too-many-streams",
-        `a holder of shard ${shard.name} has no memory left for this reader's rules`,
-      );
-    const chunks = await this.#openChunks(here, request, bytes);
+    const local = this.#router.localShard(here);
+    const ruleBytes = bytesAtHolder(request.scope.ranges, false);
+    const from = await prepareWhileReadable(local, async () => {
+      await meetForSnapshot(local, request.session, request.scope.bucket);
+      this.#mustHaveRoom(here, ruleBytes);
+      return this.#resolveStart(here, request.start);
+    });
+    const chunks = this.#openChunks(here, request, from, ruleBytes);
     const first = await chunks.next();
     if (!first) throw new Unavailable("moved", `this node no longer serves shard ${shard.name}: try again`);
     return { ...chunks, node: here.replica.node, first };
+  }
+
+  #mustHaveRoom(held: HeldShard, ruleBytes: number): void {
+    const { name } = held.shard;
+    if (this.#isFull(held))
+      throw new Unavailable("too-many-streams", `a holder serves at most ${FEEDS_MAX} readers of shard ${name}`);
+    if (!this.#router.everywhere.streamRoom.fits(ruleBytes))
+      throw new Unavailable("too-many-streams", `a holder of shard ${name} has no memory left for this reader's rules`);
   }
 
   #isFull(held: HeldShard): boolean {
     return (this.#open.get(held) ?? 0) >= FEEDS_MAX;
   }
 
-  async #openChunks(held: HeldShard, request: FeedRequest, ruleBytes: number): Promise<ChunkStream> {
-    const { scope, isLines, start, pieceBytes } = request;
+  #openChunks(held: HeldShard, request: FeedRequest, from: FeedOptions["from"], ruleBytes: number): ChunkStream {
+    const { scope, isLines, pieceBytes } = request;
     const local = this.#router.localShard(held);
-    const from = await this.#resolveStart(held, start);
     const beforeSnapshot = request.beforeSnapshot && fromFull(request.beforeSnapshot).reached;
     const feed = new Feed(local, { scope, from, beforeSnapshot, pieceBytes, form: isLines ? LINES : EVENTS });
     const addOpen = (more: number): void => void this.#open.set(held, (this.#open.get(held) ?? 0) + more);
@@ -205,7 +209,10 @@ export class ShardFeeds {
       return channel.refuse("not-ready");
     if (!held.isReady || this.#isFull(held) || !this.#router.everywhere.streamRoom.fits(ruleBytes))
       return channel.refuse("not-ready");
-    const chunks = await this.#openChunks(held, request, ruleBytes);
+    const from = await this.#resolveStart(held, request.start);
+    // During that wait, a holder that has just started may have reached a peer that is ahead of it.
+    if (!held.isReady) return channel.refuse("not-ready");
+    const chunks = this.#openChunks(held, request, from, ruleBytes);
     const stop = held.onEnd(() => channel.close("the node no longer holds this shard"));
     channel.onEnd = () => chunks.end();
     const unread: number[] = [];

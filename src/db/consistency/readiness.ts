@@ -24,14 +24,25 @@ export async function mustBeReadable(local: LocalShard, together = false): Promi
   await untilReadable(local, async () => null, together);
 }
 
+/** Like `mustBeReadable`, for a stream whose start takes time to prepare. A starting node is ready while it reaches no peer, but not once
+ *  a peer's link has come up. If that happens during `prepare`, this function waits and prepares again. Throws 503 `catching-up`. */
+export async function prepareWhileReadable<T>(local: LocalShard, prepare: () => Promise<T>): Promise<T> {
+  const untilMs = local.env.clock.monotonicMs() + WAIT_MS;
+  for (;;) {
+    await untilReadable(local, async () => null, false, untilMs);
+    const prepared = await prepare();
+    if (isReadable(local)) return prepared;
+  }
+}
+
 /** Calls `tryElsewhere` until it returns a response, or until this node may serve reads itself. Throws 503 `catching-up`. */
 export async function untilReadable<T>(
   local: LocalShard,
   tryElsewhere: () => Promise<T | null>,
   together = false,
+  untilMs: number = local.env.clock.monotonicMs() + WAIT_MS,
 ): Promise<T | null> {
   const { clock, timers } = local.env;
-  const untilMs = clock.monotonicMs() + WAIT_MS;
   while (!isReadable(local, together)) {
     const response = await tryElsewhere();
     if (response) return response;
