@@ -41,8 +41,13 @@ export class Finals {
     const names = this.#replicas.servingIn(replica.shard.home);
     for (let triesLeft = TRIES; ; triesLeft--) {
       const entriesBefore = replica.ledger.written.size;
+      // Equal digests are not enough: two nodes that collect the same tombstone have equal rows, while each one's entry
+      // is still in transit to the other.
+      const wasInTransit = vectorsDiffer(replica);
       const finals = await Promise.all(names.map((name) => this.#at(replica, name)));
       const isAtRest =
+        !wasInTransit &&
+        !vectorsDiffer(replica) &&
         replica.ledger.written.size === entriesBefore &&
         finals.every(({ digest, queuedWrites }) => digest === finals[0]?.digest && queuedWrites === 0);
       if (triesLeft === 0 || isAtRest) return finals;

@@ -95,6 +95,10 @@ describe("the checkers of final states reject", () => {
       invariant: "convergence",
       run: ({ eu, us }) => [finalOf(eu), finalOf(us, { explained1: { shown: "z" } })],
     },
+    "an entry that a node is missing, although the values are equal": {
+      invariant: "convergence",
+      run: ({ eu, us }) => [finalOf(eu), finalOf(us, { explained1: { vector: {} } })],
+    },
     "a lost value": {
       invariant: "acknowledged is kept",
       run: ({ eu, us }) => [finalOf(eu), finalOf(us, { explained1: { dots: [] } })],

@@ -1,6 +1,5 @@
 import type { DotKey } from "../../../crdt/index.ts";
-import { dotKey, lastSeq, VersionVector } from "../../../crdt/index.ts";
-import type { ActorId } from "../../../src/core/kernel/ids.ts";
+import { dotKey, lastSeq } from "../../../crdt/index.ts";
 import { PROMISED } from "../customer.ts";
 import type { Written } from "./disk-state.ts";
 import type { KeyId, Violations } from "./history.ts";
@@ -48,24 +47,28 @@ export function checkFinal(nodes: readonly FinalNode[], ledger: Ledger, violatio
       violations.add("convergence", `${first.name} and ${node.name} differ in digest or records`);
     checkSame(first, node, violations);
   }
-  const kept = new Map(
-    [...first.explained].map(([id, explained]) => [id, keptWrites(id, explained, ledger, violations)]),
-  );
+  const kept = new Map([...first.explained.keys()].map((id) => [id, keptWrites(id, nodes, ledger, violations)]));
   for (const node of nodes) {
     checkQuiet(node, ledger.orphans(), violations);
     checkNode(node, kept, violations);
   }
 }
 
-/** The writes that are there to stay. One that is not, though its node had it durable, must have had its last copy on a
- *  disk that went back. */
-function keptWrites(id: KeyId, { vector }: Explained, ledger: Ledger, violations: Violations): Written[] {
-  const known = new VersionVector(Object.entries(vector) as [ActorId, number][]);
-  const all = ledger.byKey.get(id) ?? [];
-  const kept = all.filter(({ entry }) => known.seq(entry.actor) >= lastSeq(entry));
-  for (const write of without(all, new Set(kept)))
-    if (!write.lost)
-      violations.add("acknowledged is kept", `${write.name} (${write.entry.stamp.reason}) of ${id} is gone everywhere`);
+/** The writes that some node has applied. All nodes must have applied them. Any other write that was once durable must
+ *  have had its last copy on a disk that was lost or rolled back. */
+function keptWrites(id: KeyId, nodes: readonly FinalNode[], ledger: Ledger, violations: Violations): Written[] {
+  const kept: Written[] = [];
+  for (const write of ledger.byKey.get(id) ?? []) {
+    const { entry } = write;
+    const missingAt = nodes.filter(({ explained }) => (explained.get(id)?.vector[entry.actor] ?? 0) < lastSeq(entry));
+    const what = `${write.name} (${entry.stamp.reason}) of ${id}`;
+    if (missingAt.length === nodes.length) {
+      if (!write.lost) violations.add("acknowledged is kept", `${what} is gone everywhere`);
+      continue;
+    }
+    kept.push(write);
+    for (const { name } of missingAt) violations.add("convergence", `${what} has not reached ${name}`);
+  }
   return kept;
 }
 
