@@ -138,3 +138,42 @@ it("a new holder doesn't take the empty folder of a lost shard for a replica", (
     expect(holdersNow(c, shard).holds).toEqual([holder]);
     await expectEmptyOnceAccepted(scene);
   }));
+
+it("the last complete holder doesn't leave before a holder that lost its folder is ready again", () =>
+  withReplicas(2, async (scene) => {
+    const {
+      c,
+      shard,
+      holds: [leaving = "", emptied = ""],
+      other,
+    } = scene;
+    await takeSteps(c, { step: "go", shard: shard.number, node: leaving });
+    loseShards(c, emptied);
+    await c.kernel.sleep(5_000);
+    await startOne(c, emptied);
+    await settled(c, 60_000);
+    expect(holdersNow(c, shard).holds).toEqual([emptied]);
+    expect(await get(c, other, "old")).toBe("kept");
+  }));
+
+it("a holder that was given up doesn't hide a loss with its older copy, and brings its records once the loss is accepted", () =>
+  withReplicas(2, async (scene) => {
+    const {
+      c,
+      shard,
+      holds: [former = "", holder = ""],
+      other,
+    } = scene;
+    await c.stop(former);
+    await takeSteps(c, { step: "give-up", shard: shard.number, node: former });
+    await c.kernel.sleep(2_000);
+    expect((await put(c, other, "later", "lost", "?w=all")).status).toBe(204);
+    await takeSteps(c, { step: "come", shard: shard.number, node: former, instead: null });
+    loseShards(c, holder);
+    await startOne(c, holder);
+    await startOne(c, former);
+    await expectLost({ ...scene, holds: [holder] });
+    expect(await accept(c, holder)).toMatchObject({ shards: ["eu.0"], problems: [] });
+    await settled(c, 60_000);
+    for (const node of c.names) expect([await get(c, node, "old"), await get(c, node, "later")]).toEqual(["kept", 404]);
+  }));

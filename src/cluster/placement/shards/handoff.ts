@@ -18,7 +18,8 @@ export type HandoffStep =
 const waits = (why: string): HandoffStep => ({ kind: "waits", why });
 
 /** Tracks this node's handoff of one shard. The node joins once it has caught up with more than half of the holders. It leaves once every
- *  other holder has all of its data. Before it erases the folder, it stops accepting writes and checks that condition again. */
+ *  other holder has all of its data, and one of them is ready. Before it erases the folder, it stops accepting writes and
+ *  checks again that they have its data. */
 export class Handoff {
   readonly held: HeldShard;
   /** The version vectors that the other holders must reach, and the step for which they were recorded. */
@@ -35,12 +36,12 @@ export class Handoff {
     if (holders.awaitsRestore && this.held.isComplete) return { kind: "opened" };
     if (role === "left") return this.#afterLeaving(formerSince(holders, replica.node));
     const { change, unopened } = holders;
-    if (!this.held.isReady || synced.isAfterLoss) others.probeNow();
+    if (!this.held.isReady || synced.isAfterLoss || role === "going") others.probeNow();
     if (role === "coming" && change) return this.#join(change.since);
     if (!this.held.isComplete) return this.#afterLoss();
     await synced.renew();
     if (unopened?.includes(replica.node)) return { kind: "opened" };
-    if (role === "going" && change) return this.#handOver(change.since) ?? { kind: "done", since: change.since };
+    if (role === "going" && change) return this.#leave(change.since);
     return this.held.isReady ? { kind: "nothing" } : waits("catching up with the other holders");
   }
 
@@ -52,6 +53,16 @@ export class Handoff {
     if (!this.#isIntact()) return waits("checking and repairing the data that it copied earlier");
     if (!chunks.isCaughtUp()) return waits(chunks.figures()?.trouble ?? "copying the files of objects");
     return (await this.held.markComplete()) ? { kind: "done", since } : waits("the disk is full");
+  }
+
+  /** A holder whose folder was emptied becomes complete only by catching up with a ready holder. If the last ready one
+   *  left before that, the shard would count as lost, although all of its data was handed over. */
+  #leave(since: number): HandoffStep {
+    const { replica, others } = this.held;
+    const pendingStep = this.#handOver(since);
+    if (pendingStep) return pendingStep;
+    if (replica.owners.others.length > 0 && !others.isAnyReady) return waits("no other holder is ready to take over");
+    return { kind: "done", since };
   }
 
   /** A crash may have damaged data that an earlier run copied. Check it now: once this node has joined, the holder that could repair the
