@@ -1,8 +1,8 @@
-import { holdersOf, shardsOfBucket } from "../../../src/cluster/placement/shard-map.ts";
+import { holdersOf, type Shard, shardsOfBucket } from "../../../src/cluster/placement/shard-map.ts";
 import { assert } from "../../../src/core/kernel/assert.ts";
 import type { Step } from "../../../src/core/metadata/holder-commands.ts";
 import type { SimCluster } from "../../sim/cluster.ts";
-import { newestState, nodesIn, proposeAt, sendJson, setHome } from "../../sim/homes.ts";
+import { heldAt, newestState, nodesIn, proposeAt, sendJson, setHome } from "../../sim/homes.ts";
 import { setApart } from "../../sim/moves.ts";
 import { pick } from "../../sim/workload.ts";
 import { withPorts } from "../gateway/ports.ts";
@@ -31,6 +31,8 @@ class HomeLife extends Life {
   protected override steps = 24;
   readonly #contents = [...CONTENTS];
   #home = "eu";
+  /** The shards that were ordered to give up a holder while another holder had no complete replica. */
+  readonly #endangered: Shard[] = [];
 
   /** Half of the uploads have a key and a chunk of their own, so that no later upload hides a loss. */
   protected override draw(): [string, Buffer<ArrayBuffer>] {
@@ -89,14 +91,31 @@ class HomeLife extends Life {
         ? { step: "come", shard: shard.number, node: free, instead: node }
         : { step: pick(["go", "give-up"] as const, rng), shard: shard.number, node },
     ];
+    const isIncomplete = (name: string): boolean => name !== node && !heldAt(c, name, shard)?.isComplete;
+    if (steps[0]?.step === "give-up" && holds.some(isIncomplete)) this.#endangered.push(shard);
     const wish = { kind: "change-holders", steps, by: "tester", reason: null, ifVersion: null } as const;
     this.#orders.push(proposeAt(c, at.node, wish, 2_000));
+  }
+
+  /** Unlike the balancer, this test may give up the last complete holder. The shard is then lost, and waits for an
+   *  operator. No upload may be missing afterwards, because the former holder still has its folder. */
+  async #acceptLoss(shard: Shard): Promise<void> {
+    const { c } = this;
+    const holds = (): readonly string[] => holdersOf(newestState(c), shard)?.holds ?? [];
+    const lostAt = (): string | undefined => holds().find((node) => heldAt(c, node, shard)?.isLost);
+    const isComplete = (): boolean => holds().every((node) => heldAt(c, node, shard)?.isComplete);
+    await c.until(() => isComplete() || lostAt() !== undefined, 120_000, `${shard.name} is complete or lost`);
+    const node = lostAt();
+    if (node === undefined) return;
+    const text = await (await c.request(node, { method: "POST", path: "/cluster/repair/accept" })).text();
+    assert(String(JSON.parse(text).shards) === shard.name, `the loss of only ${shard.name} is accepted: ${text}`);
   }
 
   protected override async rest(): Promise<void> {
     const { c } = this;
     c.heal();
     await Promise.all(this.#orders.splice(0));
+    for (const shard of this.#endangered.splice(0)) await this.#acceptLoss(shard);
     await super.rest();
     await c.until(() => !newestState(c).sharding?.resharding, 120_000, "the resharding ends");
     const hasCopies = (): boolean =>
