@@ -3,7 +3,13 @@ import { seedsFor } from "../../seed.ts";
 import { RandomLife } from "./random-life.ts";
 
 // More seeds: STARLING_PLANE_SEEDS=300 npx vitest run test/cluster/control-plane/campaign.test.ts
-const SEEDS = seedsFor("control plane", { gate: 4, all: 8, campaign: process.env.STARLING_PLANE_SEEDS });
+const SEEDS = seedsFor("control plane", {
+  // An emptied node refuses a write before it has claimed a new Raft log.
+  regression: [479067],
+  gate: 4,
+  all: 8,
+  campaign: process.env.STARLING_PLANE_SEEDS,
+});
 
 describe("whatever happens to a cluster, as long as a quorum of logs is left", () => {
   it.each(SEEDS)(

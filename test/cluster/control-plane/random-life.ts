@@ -38,6 +38,8 @@ export class RandomLife {
   /** What must never be seen, and was. */
   readonly broken: string[] = [];
   readonly #writing: Promise<void>[] = [];
+  /** The nodes whose directories were emptied since the cluster was last settled. */
+  readonly #emptied = new Set<string>();
   #bucket = 0;
   #isOver = false;
 
@@ -184,21 +186,30 @@ export class RandomLife {
     const { state } = planeOf(this.cluster, name);
     if (state?.members.get(name)?.state !== "active") return;
     const request = { method: "PUT", path: `/v1/kv/b/k${this.#bucket}`, body: "v" };
-    void this.cluster.request(name, request, { timeoutMs: 2_000 }).then(
-      ({ status }) => {
-        if (status === 204 || status === 503) this.#noteStatus(name, status);
-        else this.broken.push(`PUT at ${name}: ${status}`);
-      },
-      () => {}, // it was cut off, or died
-    );
+    const wasEmptied = this.#emptied.has(name);
+    void this.cluster
+      .request(name, request, { timeoutMs: 2_000 })
+      .then(async (response) => ({ status: response.status, text: await response.text() }))
+      .then(
+        ({ status, text }) => {
+          if (status === 503) this.#noteRefusal(name, text, wasEmptied);
+          else if (status !== 204) this.broken.push(`PUT at ${name}: ${status}`);
+        },
+        () => {}, // it was cut off, or died
+      );
   }
 
-  #noteStatus(name: string, status: number): void {
-    const { running } = this.cluster.member(name);
-    const me = running?.plane.state?.members.get(name)?.state;
-    // One that was emptied is asked again when it has its copy.
-    const isCopying = running?.plane.waitsFor?.startsWith("copying the data again") ?? false;
-    if (status === 503 && me === "active" && !isCopying) this.broken.push(`${name} is active, and takes no data`);
+  /** An active member may refuse a write only while it refills its emptied directory. The response must give that
+   *  reason: `waitsFor` names only the first of several things that a node waits for. */
+  #noteRefusal(name: string, problem: string, wasEmptied: boolean): void {
+    const me = this.cluster.member(name).running?.plane.state?.members.get(name)?.state;
+    const isCopying = wasEmptied && problem.includes("copies the data again");
+    if (me === "active" && !isCopying) this.broken.push(`${name} is active, and takes no data: ${problem}`);
+  }
+
+  #empty(name: string): void {
+    this.cluster.wipe(name);
+    this.#emptied.add(name);
   }
 
   async #wipe(): Promise<void> {
@@ -207,7 +218,7 @@ export class RandomLife {
     if (name === null) return;
     this.#tell(`wipe ${name}`);
     this.cluster.crash(name);
-    this.cluster.wipe(name);
+    this.#empty(name);
     await this.cluster.kernel.sleep(this.#rng.below(5_000));
     this.cluster.start(name);
   }
@@ -239,7 +250,7 @@ export class RandomLife {
     const asked = this.#pick(this.#running());
     if (name === null || asked === null || this.cluster.isAlive(name)) return;
     const wasThere = this.cluster.member(name).node !== null;
-    if (wasThere) this.cluster.wipe(name);
+    if (wasThere) this.#empty(name);
     const { region } = this.cluster.member(name).spec;
     const result = await planeOf(this.cluster, asked)
       .propose(joinWish(this.cluster, { name, region, replace: wasThere ? name : null }), 10_000)
@@ -279,6 +290,7 @@ export class RandomLife {
             .join("\n")}`,
         );
     }
+    this.#emptied.clear();
     await elected(this.cluster);
   }
 
