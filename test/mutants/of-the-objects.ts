@@ -36,7 +36,7 @@ const SEEDS: Finder = { tests: "test/api/s3/home-seeds.test.ts", named: /chunk/ 
 const inPlacement = (file: string) => inFile(`src/cluster/placement/${file}.ts`);
 
 const inHomes: readonly Mutant[] = [
-  inPlacement("shards/handoff")("shard-erased-with-its-chunks", SEEDS, [
+  inPlacement("shards/handoff")("shard-erased-with-its-chunks", story(/only copy of a chunk/), [
     "this.held.chunks.isHandedOver(this.#target)",
     "this.#target",
   ]),
