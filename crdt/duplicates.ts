@@ -78,8 +78,11 @@ export interface Taken {
 
 export const NO_DUPLICATES: Duplicates = { values: [], counts: [] };
 
+/** True for a live dot that this node had lost, and has just got back from a peer. */
+export type IsRestored = (dot: Dot) => boolean;
+
 /** Records that these entries wrote the same values. All these entries must have been applied here. */
-export function noteDuplicates(row: OpenRow, taken: readonly Taken[]): void {
+export function noteDuplicates(row: OpenRow, taken: readonly Taken[], isRestored: IsRestored = () => false): void {
   const places = new Map<string, Dot[]>();
   for (const cell of row.cells.values()) {
     const place = taken.some((entry) => isOf(cell.dot, entry)) ? placeOf(cell) : null;
@@ -91,7 +94,21 @@ export function noteDuplicates(row: OpenRow, taken: readonly Taken[]): void {
   if (places.size === 0) return;
   const { values, counts } = row.copies ?? NO_DUPLICATES;
   const noted = [...places.values()].map((dots) => ({ dots, isOver: dots.length < taken.length, stands: false }));
-  row.copies = duplicatesOf(row, joined(values, noted), counts);
+  row.copies = duplicatesOf(row, joined(reconsidered(values, noted, isRestored), noted), counts);
+}
+
+/** A missing duplicate counts as removed, but a disk may have lost it instead (I5), possibly before anyone noticed the
+ *  damage. So when a duplicate is restored, only `evidence` decides whether its value is superseded. */
+function reconsidered(
+  values: readonly DuplicatedValue[],
+  evidence: readonly DuplicatedValue[],
+  isRestored: IsRestored,
+): readonly DuplicatedValue[] {
+  const affected = new Set(evidence.flatMap(({ dots }) => (dots.some(isRestored) ? dots.map(dotKey) : [])));
+  if (affected.size === 0) return values;
+  return values.map((value) =>
+    value.dots.some((dot) => affected.has(dotKey(dot))) ? { ...value, isOver: false } : value,
+  );
 }
 
 /** The union of both lists. Two values that share a dot are merged into one. */
@@ -206,14 +223,19 @@ export function isCounted({ content }: Cell): boolean {
 }
 
 /** Merges the duplicates that a peer's row records, as far as their dots are known here. */
-export function joinDuplicates(row: OpenRow, peerRow: Row, isHere: (dot: Dot) => boolean): void {
+export function joinDuplicates(
+  row: OpenRow,
+  peerRow: Row,
+  isHere: (dot: Dot) => boolean,
+  isRestored: IsRestored,
+): void {
   if (!peerRow.copies) return;
   const { values, counts } = row.copies ?? NO_DUPLICATES;
   const known = peerRow.copies.values.flatMap((value): DuplicatedValue[] => {
     const dots = value.dots.filter(isHere);
     return dots.length === 0 ? [] : [{ ...value, dots }];
   });
-  row.copies = duplicatesOf(row, joined(values, known), counts);
+  row.copies = duplicatesOf(row, joined(reconsidered(values, known, isRestored), known), counts);
   for (const count of peerRow.copies.counts) noteCounts(row, count);
   for (const change of peerRow.copies.changes ?? []) noteChanges(row, change);
 }

@@ -225,7 +225,7 @@ export function judgeRow(p: PartitionState, local: Row, remote: TravellingRow, r
 export function repairRow(p: PartitionState, row: OpenRow, remote: TravellingRow, removedAbove: RemovedAbove): number {
   const lost = judgeRow(p, row, remote, removedAbove).filter((cell) => p.vector.covers(cell.dot));
   for (const cell of lost) row.cells.set(dotKey(cell.dot), cell);
-  if (lost.length > 0) takeDuplicates(row, remote, (dot) => p.vector.covers(dot));
+  if (lost.length > 0) takeDuplicates(p, row, remote, lost, (dot) => p.vector.covers(dot));
   return lost.length;
 }
 
@@ -249,13 +249,22 @@ export function adoptRow(p: PartitionState, row: OpenRow, remote: TravellingRow,
     if (remote.row.stubs.has(key) || (remote.vector.covers(cell.dot) && !remote.row.cells.has(key)))
       row.cells.delete(key);
   for (const cell of take) row.cells.set(dotKey(cell.dot), cell);
-  takeDuplicates(row, remote, (dot) => p.vector.covers(dot) || remote.vector.covers(dot));
+  takeDuplicates(p, row, remote, take, (dot) => p.vector.covers(dot) || remote.vector.covers(dot));
   for (const [key, dot] of remote.row.stubs) row.stubs.set(key, dot);
 }
 
-/** Merges the peer's record of duplicates. Dots that haven't arrived here yet count as neither live nor removed. */
-function takeDuplicates(row: OpenRow, remote: TravellingRow, isHere: (dot: Dot) => boolean): void {
-  joinDuplicates(row, remote.row, isHere);
+/** Merges the peer's record of duplicates. Dots that haven't arrived here yet count as neither live nor removed.
+ *  @param taken the cells just taken from the peer's row. Those that the local vector covers had been lost */
+function takeDuplicates(
+  p: PartitionState,
+  row: OpenRow,
+  remote: TravellingRow,
+  taken: readonly Cell[],
+  isHere: (dot: Dot) => boolean,
+): void {
+  if (!row.copies && !remote.row.copies) return;
+  const restored = new Set(taken.flatMap(({ dot }) => (p.vector.covers(dot) ? dotKey(dot) : [])));
+  joinDuplicates(row, remote.row, isHere, (dot) => restored.has(dotKey(dot)));
   if (row.copies) updateDuplicates(row);
 }
 

@@ -4,6 +4,7 @@ import type {
   Dot,
   Entry,
   IdempotencyKey,
+  IsRestored,
   OpenRow,
   Row,
   Sums,
@@ -155,7 +156,7 @@ function dotOf({ actor, first }: Taken): Dot {
 
 /** Notes in a row the values that several nodes wrote for one request, considering only duplicates whose entries have
  *  arrived. Returns whether the row's duplicates may have changed. */
-export function noteTaken(row: OpenRow, receipt: Receipt, vector: VersionVector): boolean {
+export function noteTaken(row: OpenRow, receipt: Receipt, vector: VersionVector, isRestored?: IsRestored): boolean {
   const all = receipt.duplicates;
   const here = all.filter(({ actor, last }) => vector.covers({ actor, seq: last }));
   // Two duplicates may have been matched before an entry arrived that can't be matched. Nodes must converge in any order
@@ -173,13 +174,13 @@ export function noteTaken(row: OpenRow, receipt: Receipt, vector: VersionVector)
   }
   if (here.some(({ values }) => values === "owed")) return false;
   const groups = groupsOf(here).filter((group) => group.length > 1);
-  for (const group of groups) noteGroup(row, group);
+  for (const group of groups) noteGroup(row, group, isRestored);
   return groups.length > 0;
 }
 
 /** @param here entries of one request that have written the same values */
-function noteGroup(row: OpenRow, here: readonly ReceiptDuplicate[]): void {
-  noteDuplicates(row, here);
+function noteGroup(row: OpenRow, here: readonly ReceiptDuplicate[], isRestored?: IsRestored): void {
+  noteDuplicates(row, here, isRestored);
   for (const { path, added } of here[0]?.counted ?? []) {
     const at = JSON.stringify(path);
     const stretches = here.flatMap(({ actor, counted }) =>

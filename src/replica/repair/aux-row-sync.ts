@@ -1,4 +1,4 @@
-import { decodePart, EMPTY_ROW, openRow } from "../../../crdt/index.ts";
+import { type Dot, decodePart, dotKey, EMPTY_ROW, openRow, stateOfLeaf } from "../../../crdt/index.ts";
 import type { RowKey, Store } from "../../storage/store.ts";
 import { isDue } from "../expiry/expiry-index.ts";
 import { joinReceipts } from "../idempotency/deduplication.ts";
@@ -68,13 +68,17 @@ async function takeReceipts(
       if (known) local = local ? joinReceipts(local, known) : known;
     }
     if (local) batch.receipts.learn(place, local);
-    noteReceipt(batch, place, receipt);
+    noteReceipt(pipeline, batch, place, receipt);
   }
 }
 
 /** The batch has the record's row if anything in it is live. */
-function noteReceipt(batch: Transaction, place: KeyLocation, receipt: Receipt): void {
+function noteReceipt(pipeline: Pipeline, batch: Transaction, place: KeyLocation, receipt: Receipt): void {
   const working = batch.rows.get(rowId(place));
   const row = openRow(working?.row ?? EMPTY_ROW);
-  if (batch.noteReceipt(place, row, receipt) && working) batch.changeRow(working, row);
+  // The pipeline still has the vector from before this batch. A dot that it covers, and that the batch adds, was lost.
+  const isRestored = (dot: Dot): boolean =>
+    !working?.before.cells.has(dotKey(dot)) &&
+    stateOfLeaf(pipeline.partition(place.partition).state, place.leaf).vector.covers(dot);
+  if (batch.noteReceipt(place, row, receipt, isRestored) && working) batch.changeRow(working, row);
 }

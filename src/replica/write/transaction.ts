@@ -1,4 +1,15 @@
-import type { Digest, Entry, Group, Hlc, Layout, OpenRow, Part, PartitionState, Row } from "../../../crdt/index.ts";
+import type {
+  Digest,
+  Entry,
+  Group,
+  Hlc,
+  IsRestored,
+  Layout,
+  OpenRow,
+  Part,
+  PartitionState,
+  Row,
+} from "../../../crdt/index.ts";
 import {
   applyEntry,
   bringsBack,
@@ -278,10 +289,10 @@ export class Transaction {
 
   /** Records a request, so that it is applied once even if several nodes accepted it. Returns whether the row now has
    *  duplicates of it. */
-  noteReceipt(place: KeyLocation, row: OpenRow, receipt: Receipt): boolean {
+  noteReceipt(place: KeyLocation, row: OpenRow, receipt: Receipt, isRestored?: IsRestored): boolean {
     const known = this.receipts.note(place, receipt, this.context.owners.mayNoteDuplicates);
     if (known.duplicates.length < 2) return false;
-    return noteTaken(row, known, stateOfLeaf(this.stateNow(place.partition), place.leaf).vector);
+    return noteTaken(row, known, stateOfLeaf(this.stateNow(place.partition), place.leaf).vector, isRestored);
   }
 
   /** @param receipts the receipts of the record */
