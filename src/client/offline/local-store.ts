@@ -261,7 +261,9 @@ export class LocalStore {
     const later = new Set(onTop.slice(count).map(({ edit }) => edit));
     for (const part of onTop.slice(count)) {
       later.delete(part.edit);
-      items = withPart(items, part, work, later);
+      // The node that accepted an edit has decided its condition, so the edit outlives a delete. It still expires with its record.
+      const isDecided = part.edit.isConfirmed && !this.hides(key);
+      items = withPart(items, isDecided ? { ...part, onlyIf: undefined } : part, work, later);
     }
     this.#applied.set(key, [items, onTop.length]);
     return items;

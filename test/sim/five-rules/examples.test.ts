@@ -154,6 +154,47 @@ example("an edit of a deleted record creates it again", [note("a"), milk(4)], "{
   await s.write("eu1");
 });
 
+/** us1 accepts Ada's edit with a condition, and eu1 deletes the record on the other side of a partition. */
+async function confirmAcrossDelete(s: Scene, ...before: Change[]): Promise<void> {
+  s.c.cutRegion("us");
+  for (const change of before) await s.edit(s.ada, change);
+  await s.edit(s.ada, (it) => it.tags.add("paid"), IF);
+  await s.sync(s.ada, "us1");
+  await s.write("eu1");
+  await s.sync(s.ada);
+}
+
+example(
+  "a confirmed edit with a condition shows at a node without its record",
+  [note("a")],
+  "{tags:[paid]}",
+  async (s) => {
+    await confirmAcrossDelete(s);
+    expect(s.ada.copy.at(KEY).shown.value).toEqual({ tags: ["paid"] });
+    await s.heal();
+  },
+);
+
+example("a later removal doesn't hide a confirmed edit with a condition", [note("a")], "{tags:[paid]}", async (s) => {
+  await confirmAcrossDelete(s, (it) => it.tags.add("new"));
+  await s.edit(s.ada, (it) => it.tags.remove("new"));
+  await s.sync(s.ada);
+  expect(s.ada.copy.at(KEY).shown.value).toEqual({ tags: ["paid"] });
+  await s.heal();
+});
+
+example("a confirmed edit with a condition expires with its record", [note("a")], "absent", async (s) => {
+  await s.edit(s.ada, (it) => it.note.set("b"), { ttl: "2m" });
+  for (const node of ["eu1", "us1"]) await s.sync(s.ada, node);
+  s.c.cutRegion("us");
+  await s.edit(s.ada, (it) => it.tags.add("paid"), IF);
+  for (const node of ["us1", "eu1"]) await s.sync(s.ada, node);
+  expect(s.ada.copy.at(KEY).shown.value).toEqual({ note: "b", tags: ["paid"] });
+  await s.c.kernel.sleep(120_000);
+  expect(s.ada.copy.at(KEY).shown.value).toBeUndefined();
+  await s.heal();
+});
+
 example("the removal of an unseen element is refused", [add("x")], "{tags:[x,y]} seen-lost", async (s) => {
   await s.edit(s.ada, (it) => [it.tags.remove("y"), it.note.set("a")]);
   await s.write("eu1", add("y"));

@@ -69,17 +69,24 @@ function stockIn(history: History, shown: readonly Write[]): number {
 }
 
 /** Rule 2: a device shows what it was told, plus its edits that this lacks, minus all that its edits saw.
- *  @param own the device's edits that are neither listed nor dismissed */
-export function deviceViewOf(told: History, own: readonly Write[]): View & { readonly known: readonly Write[] } {
+ *  @param own the device's edits that are neither listed nor dismissed
+ *  @param confirmed those of them of which the device knows that a node has accepted them */
+export function deviceViewOf(
+  told: History,
+  own: readonly Write[],
+  confirmed: readonly Write[],
+): View & { readonly known: readonly Write[] } {
   const taken = new Set([...told].map(({ write }) => write));
   const known = [...viewOf(told).shown];
   const stands = (write: Write): boolean => !own.some(({ saw }) => saw.has(write));
   const idle = new Set<Write>();
   let sales = 0;
   for (const write of own.filter((candidate) => !taken.has(candidate))) {
-    // An edit with a condition doesn't bring back a record that the node no longer has.
+    // An edit with a condition doesn't bring back a record that the node no longer has. But once another node has accepted
+    // the edit, it outlives the delete (rule 3).
     const isIdle =
       write.op.onlyIf &&
+      !confirmed.includes(write) &&
       known.every((other) => idle.has(other) || own.slice(0, own.indexOf(write)).some(({ saw }) => saw.has(other)));
     if (write.op.op === "take") sales += 1;
     else if (hasValue(write)) known.push(write);

@@ -320,11 +320,10 @@ class Schedule {
   }
 
   #deviceView(device: Device, key: Key): ReturnType<typeof deviceViewOf> {
-    const live = this.#stored(device).flatMap(({ id = 0, refusal }) => (refusal ? [] : (device.writes.get(id) ?? [])));
-    return deviceViewOf(
-      device.told[key],
-      live.flatMap((own) => (own.key === key ? own.write : [])),
-    );
+    const writesOf = (edits: readonly Edit[]): Write[] =>
+      edits.flatMap(({ id = 0 }) => device.writes.get(id) ?? []).flatMap((own) => (own.key === key ? own.write : []));
+    const live = this.#stored(device).filter(({ refusal }) => !refusal);
+    return deviceViewOf(device.told[key], writesOf(live), writesOf(live.filter(({ isConfirmed }) => isConfirmed)));
   }
 
   /** Returns what the author of an edit sees now. */
