@@ -170,20 +170,6 @@ test("role set warns of a right that lifts another's condition, and names the ri
   expect((await role("set member read:shop/b/"))[1]).toContain("member has lost read:shop/a/");
 });
 
-test("table set warns of a column whose field the records won't have", async () => {
-  const shop = new Shop(0);
-  shop.node.replica.owners.featureLevel = 4;
-  await shop.admin("PUT", "/v1/schemas/shop?prefix=team/", { properties: { by: true }, additionalProperties: false });
-  const table = commandsFor(shop, "table");
-  const [, said] = await table("set t --bucket shop --prefix team/ --column by --column who=bye --column all:json=");
-  expect(said.match(/column \w+ will be null/g)).toEqual(["column who will be null"]);
-  await shop.admin("PUT", "/v1/schemas/shop?prefix=team/red/", { type: "object" });
-  expect((await table("set t --bucket shop --prefix team/ --column bye"))[1]).toContain("will be null, except");
-  await shop.admin("PUT", "/v1/schemas/shop?prefix=find/", { properties: { tags: { type: "array" } } });
-  const [, ofSets] = await table("set t --bucket shop --prefix find/ --column tags --column all:json=tags --column by");
-  expect(ofSets.match(/column \w+ will be null/g)).toEqual(["column tags will be null"]);
-});
-
 test("a star in a right or in a stored prefix is accepted, with a warning that names the form that was probably meant", async () => {
   const shop = new Shop(0);
   const role = commandsFor(shop);

@@ -1,11 +1,13 @@
 import { Command } from "commander";
 import type { ResponseOf } from "../../api/http/response-types.ts";
-import { contextOf, withExamples } from "../framework/context.ts";
+import { type Context, contextOf, withExamples } from "../framework/context.ts";
 import { CliError, EXIT } from "../framework/exit.ts";
+import type { NodeClient } from "../framework/http-client.ts";
 import { nullColumns, schemaOfKeys, type TypedColumn } from "../framework/schema-fields.ts";
 import { formatCount } from "../output/format.ts";
 import type { Output } from "../output/output.ts";
 import { writeHeaders } from "../records/write-options.ts";
+import { defaultsFrom, withDefaults } from "./column-defaults.ts";
 
 type Table = ResponseOf<"GET /v1/tables/{id}">;
 
@@ -23,6 +25,7 @@ interface SetOptions {
   readonly bucket?: string;
   readonly prefix?: string;
   readonly column: readonly string[];
+  readonly default: readonly string[];
   readonly index: readonly string[];
   readonly reason?: string;
 }
@@ -42,6 +45,12 @@ function setCommand(): Command {
       [],
     )
     .option(
+      "--default <name=json>",
+      "a column's value where a record has nothing at its path, such as done=false; null removes it. Other columns keep their defaults. Repeat this for each column",
+      collect,
+      [],
+    )
+    .option(
       "--index <columns>",
       "an index, which makes searches by these columns fast, such as country,name. Repeat this for each index",
       collect,
@@ -51,14 +60,17 @@ function setCommand(): Command {
     .action(async (table: string, options: SetOptions, self: Command) => {
       const { out, client } = contextOf(self);
       const { bucket = table, prefix, reason } = options;
+      const columns = options.column.map(columnFrom);
+      const defaults = defaultsFrom(options.default, columns);
+      const current = await fetchTable(client, table);
       const declaration = {
         bucket,
         ...(prefix !== undefined && { prefix }),
-        columns: options.column.map(columnFrom),
+        columns: withDefaults(columns, defaults, current?.columns ?? []),
         indexes: options.index.map((index) => index.split(",")),
       };
       const headers = writeHeaders({ ...(reason !== undefined && { reason }) });
-      const response = await client.json("PUT", pathOf(table), declaration, { headers });
+      const response = await replaceTable({ out, client }, table, current, declaration, headers);
       const untyped = options.column.flatMap((column) => /^[^:=]+(?==|$)/.exec(column) ?? []);
       if (untyped.length > 0)
         out.note(
@@ -77,7 +89,38 @@ function setCommand(): Command {
       "table set cities --column name --column country --column lat:real --column lng:real --index country,name",
     ],
     ["from inside the value", "table set orders --column city=address.city --column total:integer"],
+    ["with 0 where a record has no total", "table set orders --column total:integer --default total=0"],
   );
+}
+
+/** Null if there is no such table, or if the caller may not read it. */
+function fetchTable(client: NodeClient, table: string): Promise<Table | null> {
+  return client.get(pathOf(table)).catch((error: unknown) => {
+    if (error instanceof CliError && (error.exitCode === EXIT.notFound || error.exitCode === EXIT.refused)) return null;
+    throw error;
+  });
+}
+
+/** Replaces only the version from which the defaults were taken. */
+async function replaceTable(
+  { out, client }: Context,
+  table: string,
+  current: Table | null,
+  declaration: object,
+  headers: Readonly<Record<string, string>>,
+): Promise<ResponseOf<"PUT /v1/tables/{id}">> {
+  const ifMatch = { ...headers, "if-match": `"${current?.version ?? 0}"` };
+  try {
+    return await client.json("PUT", pathOf(table), declaration, { headers: ifMatch });
+  } catch (error) {
+    if (current || !(error instanceof CliError && error.message.includes("version-mismatch"))) throw error;
+  }
+  // The right `policy` is enough to replace a table, but not to read it.
+  const response = await client.json("PUT", pathOf(table), declaration, { headers });
+  out.note(
+    `warning: the old declaration of ${table} could not be read, so its columns now have only the defaults of --default`,
+  );
+  return response;
 }
 
 function columnFrom(text: string): TypedColumn {

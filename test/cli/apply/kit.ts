@@ -3,7 +3,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { onTestFinished, vi } from "vitest";
 import { runProgram } from "../../../src/cli/run.ts";
-import { DISK_TOKEN, SimCluster } from "../../sim/cluster.ts";
+import { DISK_TOKEN, SimCluster, type SimClusterOptions } from "../../sim/cluster.ts";
 import { founded, newestState, nodesIn } from "../../sim/homes.ts";
 
 // Runs the real commands in this process, against whole nodes in the simulator.
@@ -30,9 +30,9 @@ export class Operator {
   }
 
   /** A cluster of eu1 and us1 that asks for tokens. Commands talk to us1. */
-  static async start(): Promise<Operator> {
+  static async start(options: Pick<SimClusterOptions, "tables"> = {}): Promise<Operator> {
     const config = <C>(given: C): C => ({ ...given, clients: "tokens" });
-    const cluster = new SimCluster({ seed: 1, nodes: nodesIn({ eu: 1, us: 1 }), secured: true, config });
+    const cluster = new SimCluster({ seed: 1, nodes: nodesIn({ eu: 1, us: 1 }), secured: true, config, ...options });
     await cluster.kernel.run(() => founded(cluster));
     // The second node joins the Raft group meanwhile. Commands would wait for that in real time.
     await cluster.kernel.runFor(5_000);
