@@ -119,13 +119,12 @@ function setCommand(): Command {
         ...(options.w !== undefined && { w: options.w }),
         ...(options.r !== undefined && { r: options.r }),
       };
-      const before = options.prefix === undefined ? await fetchCurrentPolicy(client, path) : null;
+      const before = await fetchCurrentPolicy(client, path);
       const response = await client.json("PUT", path, policy, { headers });
-      for (const level of ["w", "r"] as const)
-        if (before?.[level] !== undefined && policy[level] === undefined)
-          out.note(
-            `this replaced the whole policy, so ${bucket} no longer has --${level} ${before[level]}: to keep it, set the policy again with that option`,
-          );
+      for (const option of before ? lostOptions(before, policy) : [])
+        out.note(
+          `this replaced the whole policy, so ${keys} no longer has ${option}: to keep it, set the policy again with that option`,
+        );
       out.result(response, () => out.line(`${keys} has policy ${textOf(policy)} (version ${response.version})`));
     });
   return withExamples(
@@ -139,10 +138,19 @@ function setCommand(): Command {
   );
 }
 
-/** The current policy. Null if the caller may set the policy, but not read it. */
+function lostOptions(before: Policy, after: Policy): string[] {
+  const levels = (["w", "r"] as const).filter((level) => before[level] !== undefined && after[level] === undefined);
+  return [
+    ...(before.settle && !after.settle ? ["--settle"] : []),
+    ...levels.map((level) => `--${level} ${before[level]}`),
+  ];
+}
+
+/** The policy that these keys have of their own. Null if they have none, or if the caller may set the policy, but not read it. */
 async function fetchCurrentPolicy(client: NodeClient, path: ReturnType<typeof pathOf>): Promise<Policy | null> {
   try {
-    return (await client.get(path)).policy;
+    const { policy, isDefault } = await client.get(path);
+    return isDefault ? null : policy;
   } catch (error) {
     if (error instanceof CliError && error.exitCode !== EXIT.unreachable) return null;
     throw error;
