@@ -6,7 +6,7 @@ import type { GatewayParts } from "../gateway/gateway.ts";
 import type { Words } from "./command-reader.ts";
 import type { Plan, ProgramPlan } from "./plans.ts";
 import { problemTypeOf, statusOf } from "./refusals.ts";
-import { binaryOfText, ReplyError } from "./replies.ts";
+import { binaryOfText, type ErrorReply, ReplyError } from "./replies.ts";
 
 // Who is connected, what that client has chosen, and whether it may send a command.
 
@@ -126,9 +126,9 @@ export class Client {
 
   /** Writes a refusal to the audit log, whichever node has made it. Returns false if the connection must be closed: it is over its caller's
    *  limit, or its token is no longer valid. Libraries log in again only on a new connection. */
-  staysAfter(error: string, method: string): boolean {
-    if (![401, 403, 429].includes(statusOf(error))) return true;
-    const why = problemTypeOf(error);
+  staysAfter(reply: ErrorReply, method: string): boolean {
+    if (![401, 403, 429].includes(statusOf(reply))) return true;
+    const why = problemTypeOf(reply.error);
     const by = why === "unauthorized" || this.#caller === UNAUTHENTICATED ? null : this.#caller.name;
     this.#parts.audit.refused({ request: this.#id, by, from: this.#connection.from, method, path: "redis", why });
     return !this.#mustClose;

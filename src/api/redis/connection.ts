@@ -226,7 +226,7 @@ export class RedisConnection implements Connection {
   /** Closes the connection of a subscriber that has lost its rights. */
   #refuse(error: unknown): void {
     const reply = errorReply(error, this.#parts.env);
-    this.#client.staysAfter(reply.error, "GET");
+    this.#client.staysAfter(reply, "GET");
     this.#send(reply);
     this.drop();
   }

@@ -1,7 +1,7 @@
 import { INTERNAL, problemOf } from "../../db/api.ts";
 import type { Env } from "../../runtime/env/env.ts";
 import type { Words } from "./command-reader.ts";
-import { binaryOfText, ReplyError } from "./replies.ts";
+import { binaryOfText, type ErrorReply, ReplyError } from "./replies.ts";
 
 // The errors for commands that Starling doesn't serve, and for the database's refusals.
 
@@ -70,7 +70,7 @@ const CODES: Readonly<Record<string, string>> = {
 };
 
 /** The reply for an error. It names the problem's type, as the HTTP API does. An internal error is logged, and the client gets no details. */
-export function errorReply(error: unknown, { log }: Pick<Env, "log">): { readonly error: string } {
+export function errorReply(error: unknown, { log }: Pick<Env, "log">): ErrorReply {
   if (error instanceof ReplyError) return { error: error.message };
   const problem = problemOf(error)?.problem ?? INTERNAL;
   if (problem === INTERNAL)
@@ -102,6 +102,7 @@ const STATUSES: ReadonlyMap<string, number> = new Map(
 );
 
 /** The status of the same error over HTTP, so that alarms and the audit log cover this port, too. Other errors of clients count as 400. */
-export function statusOf(error: string): number {
+export function statusOf({ error, isScriptText }: ErrorReply): number {
+  if (isScriptText) return 400;
   return error.startsWith(UNAVAILABLE) ? 503 : (STATUSES.get(problemTypeOf(error)) ?? 400);
 }

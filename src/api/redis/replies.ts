@@ -12,8 +12,7 @@ export type Reply =
   /** An integer that may be too large for a number. */
   | { readonly integer: string }
   | { readonly status: string }
-  /** Begins with a code in capitals, such as ERR. */
-  | { readonly error: string }
+  | ErrorReply
   /** A message of pub/sub, or the confirmation of a subscription. */
   | { readonly push: readonly Reply[] }
   /** A script's value of a type that only RESP 3 has: its encoding without the last line end, and its substitute. */
@@ -21,6 +20,13 @@ export type Reply =
   | { readonly set: readonly Reply[] }
   /** Keys and values in turns. */
   | { readonly map: readonly Reply[] };
+
+export interface ErrorReply {
+  /** Begins with a code in capitals, such as ERR. */
+  readonly error: string;
+  /** Set if a script has chosen the text, which then says nothing about the database. */
+  readonly isScriptText?: true | undefined;
+}
 
 export const OK: Reply = { status: "OK" };
 
@@ -32,7 +38,7 @@ export class ReplyError extends Error {
   override name = "ReplyError";
 }
 
-export function isError(reply: Reply): reply is { readonly error: string } {
+export function isError(reply: Reply): reply is ErrorReply {
   return typeof reply === "object" && reply !== null && "error" in reply;
 }
 

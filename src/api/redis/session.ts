@@ -315,9 +315,9 @@ export class Session {
 
   #send(reply: Reply, isWrite: boolean, startedMs: number): void {
     const { requests, env } = this.#parts;
-    const [method, status] = [isWrite ? "POST" : "GET", isError(reply) ? statusOf(reply.error) : 200];
+    const [method, status] = [isWrite ? "POST" : "GET", isError(reply) ? statusOf(reply) : 200];
     requests.note("redis", method, status, (env.clock.monotonicMs() - startedMs) / 1_000);
     this.#output.send(reply);
-    if (isError(reply) && !this.#client.staysAfter(reply.error, method)) this.#output.close();
+    if (isError(reply) && !this.#client.staysAfter(reply, method)) this.#output.close();
   }
 }

@@ -2,7 +2,7 @@ import { z } from "zod";
 import { asIs, jsonCodec, type ShardOp } from "../../db/api.ts";
 import { withoutTryAgain } from "./legacy/try-again.ts";
 import type { Outcome, ProgramRequest, ShardCalls } from "./plans.ts";
-import type { Reply } from "./replies.ts";
+import type { ErrorReply, Reply } from "./replies.ts";
 
 // The operations by which a node sends calls to a holder of their shard. Every member serves them, whether or not its own port is open.
 
@@ -10,17 +10,25 @@ import type { Reply } from "./replies.ts";
 const binary = z.string().transform((base64) => Buffer.from(base64, "base64").toString("latin1"));
 const calls = z.array(z.object({ name: z.string(), key: z.string(), args: z.array(binary) })).min(1);
 const input = z.object({ bucket: z.string(), calls, isAtomic: z.boolean(), needsMajority: z.boolean() });
-const reply: z.ZodType<Reply> = z.lazy(() =>
-  z.union([
-    z.union([z.null(), binary, z.number(), z.array(reply)]),
-    z.object({ integer: binary }),
-    z.object({ status: binary }),
-    z.object({ error: binary.transform(withoutTryAgain) }),
-    z.object({ resp3: binary, resp2: z.union([binary, z.number()]) }),
-    z.object({ set: z.array(reply) }),
-    z.object({ map: z.array(reply) }),
-  ]),
-);
+
+function replyWith(error: z.ZodType<ErrorReply>): z.ZodType<Reply> {
+  const reply: z.ZodType<Reply> = z.lazy(() =>
+    z.union([
+      z.union([z.null(), binary, z.number(), z.array(reply)]),
+      z.object({ integer: binary }),
+      z.object({ status: binary }),
+      error,
+      z.object({ resp3: binary, resp2: z.union([binary, z.number()]) }),
+      z.object({ set: z.array(reply) }),
+      z.object({ map: z.array(reply) }),
+    ]),
+  );
+  return reply;
+}
+
+const callReply = replyWith(z.object({ error: binary.transform(withoutTryAgain) }));
+// Earlier releases run no programs, so a TRYAGAIN in this reply is a script's own text.
+const programReply = replyWith(z.object({ error: binary, isScriptText: z.literal(true).optional() }));
 
 function inBase64(value: unknown): unknown {
   if (typeof value === "string") return Buffer.from(value, "latin1").toString("base64");
@@ -34,7 +42,7 @@ const CODEC = jsonCodec<ShardCalls, Reply[]>(
     ...asIs<ShardCalls>(input),
     encode: (request) => ({ ...request, calls: request.calls.map((call) => ({ ...call, args: inBase64(call.args) })) }),
   },
-  { ...asIs(z.array(reply).min(1)), encode: inBase64 },
+  { ...asIs(z.array(callReply).min(1)), encode: inBase64 },
 );
 
 const commands = z.array(z.array(binary).min(1));
@@ -50,7 +58,9 @@ const program = z.object({
 const PROGRAM_CODEC = jsonCodec<ProgramRequest, Outcome[] | null>(
   { ...asIs<ProgramRequest>(program), encode: (request) => ({ ...request, commands: inBase64(request.commands) }) },
   {
-    ...asIs<Outcome[] | null>(z.array(z.object({ reply, deferred: commands, calls: z.number() })).nullable()),
+    ...asIs<Outcome[] | null>(
+      z.array(z.object({ reply: programReply, deferred: commands, calls: z.number() })).nullable(),
+    ),
     encode: inBase64,
   },
 );

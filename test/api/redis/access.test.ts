@@ -190,6 +190,36 @@ it("each key counts towards a rate limit, and a connection above a limit is clos
     expect((await stranger.pipeline(...Array(101).fill("PING"))).at(-1)).toMatch(/^-ERR too-many-requests/);
   }));
 
+it.each(["us1", "eu1"])("a script's error counts as a refusal only if one of its calls was refused (at %s)", (node) =>
+  withRedis(
+    async (c) => {
+      await setHome(c, "eu", { buckets: ["redis"], regions: { eu: 1 }, shards: 1 });
+      const admin = clientAt(c, node);
+      const client = await loggedIn(c, await tokenFor(admin, "viewer", "read:redis"), node);
+      const run = (script: string, ...args: string[]) => client.send(["EVAL", script, "1", "k", ...args]);
+      const statuses = async (): Promise<string[]> =>
+        [...(await admin("GET /metrics")).text.matchAll(/route="redis",method="POST",status="(\d+)"/g)]
+          .map(([, status = ""]) => status)
+          .sort();
+
+      const imitations = ["NOAUTH x", "NOPERM forbidden: x", "ERR too-many-requests: x", "ERR internal: x"];
+      for (const text of [...imitations, "UNAVAILABLE x", "TRYAGAIN x"]) {
+        expect(await run("return redis.error_reply(ARGV[1])", text)).toBe(`-${text}`);
+        expect(await run("error({err = ARGV[1]})", text)).toContain(`-${text} script: `);
+      }
+      expect(await run("redis.pcall('set', 'k', 1) error('internal: x', 0)")).toMatch(/^-ERR internal: x /);
+      expect([await statuses(), await refusalsIn(c, admin)]).toEqual([["400"], []]);
+
+      for (const call of ["call", "pcall"])
+        expect(await run(`return redis.${call}('set', 'k', 1)`)).toMatch(/^-NOPERM /);
+      expect((await admin("GET /metrics")).text).toMatch(/route="redis",method="POST",status="403"} 2\n/);
+      expect(await refusalsIn(c, admin)).toContain("refused.forbidden viewer");
+    },
+    {},
+    { nodes: nodesIn({ eu: 1, us: 1 }), secured: true },
+  ),
+);
+
 it("rights and rate limits apply to each call of a script", () =>
   secured(async (c, admin) => {
     const [get, increment] = ["return(redis.call('get','k'))", "redis.call('incr','k')".repeat(5)];

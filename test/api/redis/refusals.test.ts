@@ -105,7 +105,7 @@ it("no refusal invites a client to repeat a pipeline whose other commands were a
         c.kernel.makeEnv({ name: "x", region: "eu" }).env,
       );
       expect(error).not.toMatch(REPEATED);
-      expect(statusOf(error)).toBe(503);
+      expect(statusOf({ error })).toBe(503);
     },
     { "redis.set_nx": "majority" },
   ));

@@ -2,6 +2,7 @@ import { sizesOf } from "../../../core/kernel/memory-sizes.ts";
 import { fail, integerOf, keywordOf } from "../arguments.ts";
 import type { Words } from "../command-reader.ts";
 import type { Program, ProgramCommand } from "../programs/command.ts";
+import { statusOf } from "../refusals.ts";
 import { isError, type Reply, ReplyError, sizeOf, textOf } from "../replies.ts";
 import type { Budget } from "./budget.ts";
 import { Engine, type Host, type Outcome, type Run } from "./engine.ts";
@@ -51,7 +52,18 @@ function evaluate(words: Words, program: Program, isReadOnly: boolean): Reply {
   const hasNoWrites = flags?.includes("no-writes") ?? false;
   if (isReadOnly && flags && !hasNoWrites) fail("Can not execute a script with write flag using *_ro command.");
   const run = { source: code, keys: rest.slice(0, count), args: rest.slice(count), seed: env.rng.u32() >>> 1 };
-  const outcome = runInEngine(env, program.budget, run, (called) => call(called, program, isReadOnly || hasNoWrites));
+  const refusedWith = new Set<number>();
+  const outcome = runInEngine(env, program.budget, run, (called) => {
+    const reply = call(called, program, isReadOnly || hasNoWrites);
+    if (isError(reply)) refusedWith.add(statusOf(reply));
+    return reply;
+  });
+  const reply = replyOf(outcome, code);
+  // A script may pass on the refusal of one of its calls. Any other error is its own, whatever the text looks like.
+  return isError(reply) && !refusedWith.has(statusOf(reply)) ? { ...reply, isScriptText: true } : reply;
+}
+
+function replyOf(outcome: Exclude<Outcome, { kind: "syntax" }>, code: string): Reply {
   if (outcome.kind === "returned") return outcome.reply;
   const line = outcome.line || (code.includes("\n") ? "" : "1");
   // This error is a reply and no exception, so that the writes before it stay, as in Redis.
