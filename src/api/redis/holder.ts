@@ -1,4 +1,4 @@
-import { InputError, present } from "../../core/kernel/assert.ts";
+import { present } from "../../core/kernel/assert.ts";
 import {
   applyUpdates,
   type Context,
@@ -13,7 +13,7 @@ import { fail } from "./arguments.ts";
 import type { Step } from "./key-commands/step.ts";
 import { KEY_COMMANDS, stepOf } from "./key-commands/table.ts";
 import type { Call, ShardCalls } from "./plans.ts";
-import { errorReply } from "./refusals.ts";
+import { errorReply, setNxNotAlone } from "./refusals.ts";
 import { isError, REPLY_BYTES_MAX, type Reply, sizeOf } from "./replies.ts";
 
 export { runCommands } from "./programs/runner.ts";
@@ -53,11 +53,7 @@ export async function runWrites(local: LocalShard, context: Context, request: Sh
   const replies: Reply[] = calls.map(() => null);
   const updates = calls.map((call, at) => updateOf(local, context, bucket, call, replies, at));
   if (needsMajority && updates.some(({ creates }) => creates)) {
-    if (calls.length > 1)
-      throw new InputError(
-        "bad-ops",
-        "with redis.set_nx = majority, SET NX can't be in a transaction with other commands",
-      );
+    if (calls.length > 1) throw setNxNotAlone();
     await createByMajority(local, context, bucket, present(updates[0], "there is a call"));
     return replies;
   }

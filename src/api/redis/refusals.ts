@@ -1,3 +1,4 @@
+import { InputError } from "../../core/kernel/assert.ts";
 import { INTERNAL, problemOf } from "../../db/api.ts";
 import type { Env } from "../../runtime/env/env.ts";
 import type { Words } from "./command-reader.ts";
@@ -51,6 +52,14 @@ export function unsupported(name: string, [typed = "", ...args]: Words): ReplyEr
   let quoted = "";
   for (const arg of args) if (quoted.length < 128) quoted += `'${arg.slice(0, 128 - quoted.length)}' `;
   return new ReplyError(`ERR unknown command '${typed.slice(0, 128)}', with args beginning with: ${quoted}`);
+}
+
+/** A majority decides on one key, and can't hold back the rest of a transaction. */
+export function setNxNotAlone(): InputError {
+  return new InputError(
+    "bad-ops",
+    "with redis.set_nx = majority, SET NX can't be in a transaction with other commands",
+  );
 }
 
 /** The code for a refusal that has written nothing, and that a later attempt may not get. No client knows this code,

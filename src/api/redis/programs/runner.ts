@@ -1,4 +1,3 @@
-import { InputError } from "../../../core/kernel/assert.ts";
 import {
   type Context,
   type LocalShard,
@@ -12,7 +11,7 @@ import type { Words } from "../command-reader.ts";
 import { CONNECTION_COMMANDS, INERT_COMMANDS } from "../connection-commands.ts";
 import { KEY_COMMANDS, stepOf } from "../key-commands/table.ts";
 import { type Call, checkArity, OF_MANY_KEYS, type Outcome, type ProgramRequest, placesOf, planOf } from "../plans.ts";
-import { errorReply, unsupported } from "../refusals.ts";
+import { errorReply, setNxNotAlone, unsupported } from "../refusals.ts";
 import { REPLY_BYTES_MAX, type Reply, ReplyError, sizeOf } from "../replies.ts";
 import { type Budget, withBudget } from "../scripts/budget.ts";
 import type { Program } from "./command.ts";
@@ -117,11 +116,7 @@ class Runner implements Program {
       const step = stepOf(call);
       if (step.showsValue) this.context.caller.mustRecord("read", this.bucket, call.key);
       if (step.showsValue || !step.ops) mustHaveRoom(bytes);
-      if (step.creates && this.#needsMajority && !isNested)
-        throw new InputError(
-          "bad-ops",
-          "with redis.set_nx = majority, SET NX can't be in a transaction with other commands",
-        );
+      if (step.creates && this.#needsMajority && !isNested) throw setNxNotAlone();
       const decide = (record: RecordState): RecordChange | null => {
         const decision = step.decide(record);
         reply = decision.reply;
