@@ -2,7 +2,7 @@
 // dev cluster asks for no token. For your own application, `starling dev` and `starling apply` do this.
 
 import type { App } from "starlingdb/app";
-import { grantOf } from "../src/security/auth/grant-text.ts";
+import { grantOf } from "../src/client/app/grants.ts";
 
 interface Issuer {
   readonly issuer: string;

@@ -5,9 +5,9 @@ import { expect, onTestFinished, test, vi } from "vitest";
 import { NodeClient } from "../../src/cli/framework/http-client.ts";
 import { rightWarnings } from "../../src/cli/framework/pattern-warnings.ts";
 import { runProgram } from "../../src/cli/run.ts";
+import { grantOf } from "../../src/client/app/grants.ts";
 import { levelNeeded } from "../../src/core/metadata/commands.ts";
 import { MAX } from "../../src/core/metadata/schemas.ts";
-import { grantOf } from "../../src/security/auth/grant-text.ts";
 import type { Json } from "../api/http/harness.ts";
 import { DISK, grantsOf, Shop } from "../db/rules/shop.ts";
 

@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import type { Browser, Locator, Page } from "playwright-core";
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
-import { grantOf } from "../../src/security/auth/grant-text.ts";
+import { grantOf } from "../../src/client/app/grants.ts";
 import { CHROMIUM, openBrowser, violationsOf } from "./browser.ts";
 import { json, RealCluster } from "./cluster.ts";
 import { starlingWith } from "./command.ts";

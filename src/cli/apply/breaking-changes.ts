@@ -1,4 +1,5 @@
 import { KIND_KEYWORD } from "../../client/app/configuration.ts";
+import { mayCover } from "../../client/app/grants.ts";
 import { digitsOf, exactText } from "../framework/exact-json.ts";
 import { preview } from "../output/output.ts";
 import { type ItemOf, ofKind, pathOf, placeOf, schemaIn } from "./items.ts";
@@ -46,8 +47,7 @@ function abandonedRecords(plan: Plan): Mistake[] {
 function hasRightTo(role: ItemOf<"role"> | undefined, { name, prefix = "" }: ItemOf<"schema">): boolean {
   return (role?.value ?? []).some(({ bucketPrefix, keyPattern }) => {
     if (keyPattern === undefined) return name.startsWith(bucketPrefix);
-    const [fixed = ""] = keyPattern.split("{");
-    return bucketPrefix === name && (fixed.startsWith(prefix) || prefix.startsWith(fixed));
+    return bucketPrefix === name && mayCover(keyPattern, prefix);
   });
 }
 

@@ -1,5 +1,6 @@
 import { z } from "zod";
 import { BUCKET_TYPES } from "../../../crdt/type-names.ts";
+import { grantOf } from "../../client/app/grants.ts";
 import { POLICY_NAMES } from "../../core/conflicts/policy-names.ts";
 import { InputError } from "../../core/kernel/assert.ts";
 import { COUNTING_LEVELS, levelName, levelOf, PLAIN_LEVELS } from "../../core/kernel/consistency-levels.ts";
@@ -18,7 +19,6 @@ import {
 import { declarationOf, tableName, tableRequestSchema } from "../../core/metadata/tables.ts";
 import { parseDurationMs, parseSizeBytes } from "../../runtime/config/units.ts";
 import { BUILT_IN } from "../../security/auth/built-in-roles.ts";
-import { grantOf } from "../../security/auth/grant-text.ts";
 import { CliError } from "../framework/exit.ts";
 import { copiesOf } from "../homes/home-command.ts";
 import { rateOf } from "../security/limits-command.ts";

@@ -1,6 +1,7 @@
 import { Command } from "commander";
 import type { ResponseOf } from "../../api/http/response-types.ts";
-import { type WrittenGrant as Grant, grantOf, grantText } from "../../security/auth/grant-text.ts";
+import { grantOf } from "../../client/app/grants.ts";
+import { type WrittenGrant as Grant, grantText } from "../../security/auth/grant-text.ts";
 import { type Context, contextOf, withExamples } from "../framework/context.ts";
 import { refuseTogether } from "../framework/exclusive-options.ts";
 import { CliError, EXIT } from "../framework/exit.ts";

@@ -1,13 +1,11 @@
 // Checks that each right of a declaration names only what the declaration has. A node would accept `write:shop/stocks/` or
 // `update(auther=unchanged)`, although the first grants nothing that the application uses, and the second protects nothing.
 
+import { grantOf, mayCover } from "./grants.ts";
 import { DeclarationError, placeIn, type Shape } from "./shape.ts";
 
 /** For each bucket, the shape of each declared prefix. A prefix with a hand-written schema has no shape. */
 export type Prefixes = ReadonlyMap<string, ReadonlyMap<string, Shape | undefined>>;
-
-/** `verb(conditions):bucket/pattern`. The node checks the syntax. */
-const RIGHT = /^[^:(]*(?:\(([^()]*)\))?:([^/]*)(?:\/(.*))?$/s;
 
 export function checkRights(roles: Readonly<Record<string, readonly string[]>>, buckets: Prefixes): void {
   for (const [role, rights] of Object.entries(roles))
@@ -18,7 +16,7 @@ export function checkRights(roles: Readonly<Record<string, readonly string[]>>, 
 }
 
 function problemOf(right: string, buckets: Prefixes): string | undefined {
-  const [, conditions, bucket = "", pattern] = RIGHT.exec(right) ?? [];
+  const { bucketPrefix: bucket, keyPattern: pattern, fields: conditions = [] } = grantOf(right);
   const noBucket = `no bucket ${bucket} is declared: correct the name, or add it under buckets`;
   // Without a pattern, a right covers all buckets whose names begin so.
   if (pattern === undefined)
@@ -35,18 +33,11 @@ function problemOf(right: string, buckets: Prefixes): string | undefined {
   for (const [, sets = ""] of pattern.matchAll(/\{[^{}]* in ([^{}]*)\}/g))
     if (!shapesOf(sets).some((shape) => !shape || shape.type === "set"))
       return `no sets are declared under ${JSON.stringify(sets)}: a rule needs records of the kind setOf(…)`;
-  const fields = conditions?.split(",").map((condition) => condition.replace(/=.*/s, "").trim()) ?? [];
+  const fields = conditions.map(({ field }) => field);
   const unknown = fields.find((field) => !shapes.some((shape) => mayHave(shape, field.split("."))));
   return (
     unknown && `these records have no field with the stored name ${unknown}, so the condition would protect nothing`
   );
-}
-
-/** True if the pattern can match a key that begins with the prefix. */
-function mayCover(pattern: string, prefix: string): boolean {
-  const [fixed = ""] = pattern.split("{");
-  const isOneKey = fixed === pattern && !/(?:^|\/)$/.test(pattern);
-  return fixed.startsWith(prefix) || (!isOneKey && prefix.startsWith(fixed));
 }
 
 function mayHave(shape: Shape | undefined, [first, ...rest]: readonly string[]): boolean {

@@ -1,4 +1,5 @@
-// Formats and parses the text form of grants: `read`, `write:shop`, `write:shop/cart/{sub}/`, `update(author=unchanged):shop/review/`.
+// Formats grants as text: `read`, `write:shop`, `write:shop/cart/{sub}/`, `update(author=unchanged):shop/review/`. Nodes never parse this
+// form. The parser is in src/client/app/grants.ts, because a declaration needs it, and the client library imports no other layer.
 
 /** A grant that hasn't been validated yet. */
 export interface WrittenGrant {
@@ -12,16 +13,4 @@ export function grantText({ verb, bucketPrefix, keyPattern, fields }: WrittenGra
   const head = fields ? `${verb}(${fields.map(({ field, is }) => `${field}=${is}`).join(",")})` : verb;
   if (keyPattern !== undefined) return `${head}:${bucketPrefix}/${keyPattern}`;
   return bucketPrefix === "" ? head : `${head}:${bucketPrefix}`;
-}
-
-/** Only splits the text into its parts. The node validates them. */
-export function grantOf(text: string): WrittenGrant {
-  // The names of claims may have colons and slashes.
-  const [, verb = "", conditions, bucketPrefix = "", keyPattern] =
-    /^([^:]*?)(?:\(([^()]*)\))?(?::([^/]*)(?:\/(.*))?)?$/s.exec(text) ?? [];
-  const fields = conditions?.split(",").map((condition) => {
-    const [field = "", ...rest] = condition.split("=");
-    return { field: field.trim(), is: rest.join("=").trim() };
-  });
-  return { verb, bucketPrefix, ...(keyPattern !== undefined && { keyPattern }), ...(fields && { fields }) };
 }

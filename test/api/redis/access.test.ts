@@ -1,5 +1,5 @@
 import { expect, it } from "vitest";
-import { grantOf } from "../../../src/security/auth/grant-text.ts";
+import { grantOf } from "../../../src/client/app/grants.ts";
 import { type Ask, clientAt } from "../../cluster/placement/records-kit.ts";
 import { simulatedIssuer, trustIn } from "../../security/oidc/persons.ts";
 import { bearer, DISK_TOKEN, type SimCluster } from "../../sim/cluster.ts";

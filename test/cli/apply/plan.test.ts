@@ -236,6 +236,19 @@ describe("a new version of a declaration", () => {
       expect.stringContaining("loses its rights to app/stock/"),
     ]);
   });
+
+  test("counts a right to the one key `stock` as none to the prefix `stock/`", () => {
+    const withRights = (prefix: string, ...member: string[]): Item[] =>
+      itemsOf({
+        ...defineApp({ buckets: { app: { records: { [prefix]: counter() } } } }).configuration(),
+        roles: { member },
+      });
+    const after = withRights("part/", "write:app/part/", "read:app/stock");
+    expect(problemsOf(withRights("stock/", "write:app/stock/"), after)).toEqual([
+      expect.stringContaining("loses its rights to app/stock/"),
+    ]);
+    expect(problemsOf(withRights("stock/", "read:app/stock"), withRights("part/", "write:app/part/"))).toEqual([]);
+  });
 });
 
 describe("in a dev cluster", () => {

@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
+import { grantOf } from "../../../src/client/app/grants.ts";
 import { connect, type Options } from "../../../src/client/index.ts";
-import { grantOf } from "../../../src/security/auth/grant-text.ts";
 import type { Grant } from "../../../src/security/auth/principal.ts";
 import { CUSTOMER, trustIn, withPersons } from "../../security/oidc/persons.ts";
 import { deviceKit, problem, restoredEmpty } from "./kit.ts";

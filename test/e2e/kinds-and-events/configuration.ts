@@ -1,6 +1,6 @@
 import { expect } from "vitest";
+import { grantOf } from "../../../src/client/app/grants.ts";
 import type { ControlState } from "../../../src/core/metadata/state.ts";
-import { grantOf } from "../../../src/security/auth/grant-text.ts";
 import { FIELDS } from "../../core/metadata/kinds-and-events/fields.ts";
 import { EXPIRING, type Kind, PLAIN } from "./kind.ts";
 import { ENCRYPTED_BUCKET, type Site } from "./site.ts";

@@ -1,0 +1,28 @@
+// Reads the text form of grants, for declarations and for the command line: `read`, `write:shop`, `write:shop/cart/{sub}/`,
+// `update(author=unchanged):shop/review/`.
+
+export interface ParsedGrant {
+  readonly verb: string;
+  readonly bucketPrefix: string;
+  readonly keyPattern?: string;
+  readonly fields?: readonly { readonly field: string; readonly is: string }[];
+}
+
+/** Only splits the text into its parts. The node validates them. */
+export function grantOf(text: string): ParsedGrant {
+  // The names of claims may have colons and slashes.
+  const [, verb = "", conditions, bucketPrefix = "", keyPattern] =
+    /^([^:]*?)(?:\(([^()]*)\))?(?::([^/]*)(?:\/(.*))?)?$/s.exec(text) ?? [];
+  const fields = conditions?.split(",").map((condition) => {
+    const [field = "", ...rest] = condition.split("=");
+    return { field: field.trim(), is: rest.join("=").trim() };
+  });
+  return { verb, bucketPrefix, ...(keyPattern !== undefined && { keyPattern }), ...(fields && { fields }) };
+}
+
+/** True if the pattern can match a key that begins with the prefix. */
+export function mayCover(pattern: string, prefix: string): boolean {
+  const [fixed = ""] = pattern.split("{");
+  const isOneKey = fixed === pattern && !/(?:^|\/)$/.test(pattern);
+  return fixed.startsWith(prefix) || (!isOneKey && prefix.startsWith(fixed));
+}
