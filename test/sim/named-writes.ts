@@ -104,12 +104,12 @@ function draw(kind: Kind, name: string, rng: Rng): Drawn {
       return operation(kind, { name, effects: [{ kind: isAdd ? "write" : "remove", place }] }, op);
     }
     case "sheet": {
+      // A patch without nested objects writes the same fields at every node, so its duplicates are one value.
       const place = pick(FIELDS, rng);
       const isRemoval = percent < 25;
       return {
         name,
         effects: [{ kind: isRemoval ? "remove" : "write", place }],
-        isMadeHere: true,
         ask: {
           method: "PATCH",
           path: recordPath(kind),

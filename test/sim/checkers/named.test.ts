@@ -84,14 +84,6 @@ describe("the twin that knows requests by their names", () => {
     expect(story.twin.sum(story.copies)).toBe(2);
   });
 
-  it("shows the other copy of what depends on its node, when one was removed", () => {
-    const story = new Story();
-    const patch: NamedRequest = { ...put("patch"), isMadeHere: true };
-    const [, here] = [story.take(patch), story.take(patch)];
-    story.take(remove("gone"), here);
-    expect(story.shown).toEqual({ "": ["patch"] });
-  });
-
   it("rejects a node that takes again what it had", () => {
     const story = new Story();
     const paid = put("paid");

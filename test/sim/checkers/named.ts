@@ -11,8 +11,6 @@ export type Effect =
 export interface NamedRequest {
   readonly name: string;
   readonly effects: readonly Effect[];
-  /** Its values depend on what its node had, as those of a merge patch do: copies are values of their own. */
-  readonly isMadeHere?: boolean;
 }
 
 /** A request as one node took it. */
@@ -26,7 +24,7 @@ export interface Copy {
   readonly spared?: ReadonlySet<string>;
 }
 
-/** A value: the name of its request, its place, and which copy it is where that matters. */
+/** A value: the name of its request, and its place. */
 type Value = string;
 /** What replaced a value; null: it was removed. */
 type Pair = readonly [value: Value, by: Value | null];
@@ -62,8 +60,7 @@ export class NamedTwin {
     const pairs: Pair[] = [];
     for (const effect of request.effects) {
       if (effect.kind !== "write" && effect.kind !== "remove") continue;
-      const which = request.isMadeHere ? this.#taken.size : 0;
-      const by = effect.kind === "write" ? [request.name, effect.place, which].join(END) : null;
+      const by = effect.kind === "write" ? [request.name, effect.place].join(END) : null;
       for (const value of [...stands].filter((one) => by === null || !copy.spared?.has(nameOf(one))))
         if (value !== by && (effect.place === undefined || placeOf(value) === effect.place)) pairs.push([value, by]);
       if (by !== null) adds.push(by);

@@ -9,8 +9,8 @@ import { del, everywhere, ops, put } from "./kit.ts";
 
 // Several nodes accept one merge patch with its idempotency key, while they can't reach each other.
 
-async function patch(c: SimCluster, node: string, key: string, body: object): Promise<void> {
-  const headers = { "content-type": "application/merge-patch+json", "idempotency-key": key };
+async function patch(c: SimCluster, node: string, key: string, body: object, id = key): Promise<void> {
+  const headers = { "content-type": "application/merge-patch+json", "idempotency-key": id };
   const request = { method: "PATCH", path: `/v1/kv/b/${key}`, headers, body: JSON.stringify(body) };
   expect((await c.request(node, request)).status).toBe(200);
 }
@@ -46,6 +46,18 @@ it.each([
     if (register === 404) expect(await everywhere(c, "nested")).toEqual([404, 404, 404]);
   }),
 );
+
+it("a patch that removes a field applies to the duplicate of the patch that set it", () =>
+  inCluster(4, async (c) => {
+    await founded(c);
+    await ops(c, "eu", "user", name, "?w=all");
+    c.cutRegion("us");
+    for (const node of ["eu", "us"]) await patch(c, node, "user", { phone: "555" });
+    await patch(c, "eu", "user", { phone: null }, "removal");
+    c.heal();
+    await c.converged();
+    expect(await everywhere(c, "user")).toEqual(Array(3).fill({ name: "Ada" }));
+  }));
 
 it.each([
   { last: "eu", bySnapshots: false },
