@@ -187,11 +187,13 @@ export const compare = (a: bigint, b: bigint): number => (a < b ? -1 : a > b ? 1
 export const smaller = (a: bigint, b: bigint): bigint => (a < b ? a : b);
 export const greater = (a: bigint, b: bigint): bigint => (a > b ? a : b);
 
+/** The adds keep their `uncounted` amounts, which the request's next operation must not spend. `planWrite` drops them. */
 export function planShares(shares: readonly Share[], how: "counted" | "moved"): Plan {
   return {
-    adds: shares.map(({ cells: _, uncounted: __, outranked: ___, waiting, moves, ...share }) => ({
+    adds: shares.map(({ cells: _, outranked: __, uncounted, waiting, moves, ...share }) => ({
       kind: "share",
       ...share,
+      ...(uncounted.versions.length > 0 && { uncounted }),
       ...(waiting.length > 0 && { waiting }),
       version: share.version + 1,
       counted: how === "counted" ? share.version + 1 : share.counted,

@@ -50,6 +50,22 @@ describe("what two nodes took for one request of a counter with bounds", () => {
     });
   });
 
+  it("is sold once: a delivery, by requests with several operations", async () => {
+    const cluster = await duringCut(async (c) => {
+      for (const node of ["eu", "us"]) {
+        await ops(c, node, "tickets", [{ op: "increment", by: 5 }], "", named);
+        await ops(c, node, "tickets", [{ op: "increment", by: 1 }]);
+      }
+    });
+    await cluster.kernel.run(async () => {
+      const sale = [1, 5].map((by) => ({ op: "decrement", by }));
+      const statuses: number[] = [];
+      for (const node of ["eu", "us"]) statuses.push((await ops(cluster, node, "tickets", sale)).status);
+      await cluster.converged();
+      expect([...statuses, ...(await everywhere(cluster, "tickets"))]).toEqual([200, 409, 1, 1, 1]);
+    });
+  });
+
   it("is sold once: the counter's beginning", async () => {
     let sold = 0;
     const cluster = await duringCut(async (c) => {
