@@ -23,7 +23,8 @@ import type { Cell, DuplicatedChange, Row, ShareChange } from "./row.ts";
 //
 // The stored shares don't change, because an amount that was excluded once stays excluded. So a node whose duplicate
 // doesn't count can reuse what that duplicate took, and can't use what it added. Duplicates are usually equal. But if
-// one node kept the amount of a hold and another node returned it, the amount counts as kept.
+// one node kept the amount of a hold and another node returned it, the amount counts as kept. If a node has already
+// spent a duplicate that doesn't count, the one that counts pays for it (escrow-debts.ts).
 
 /** The versions of a share fall into epochs of this length. The share's amounts already account for the duplicates of
  *  earlier epochs (duplicate-rewrites.ts). */
@@ -154,10 +155,15 @@ export function withUncounted<T extends Pick<Row, "cells">>(row: T, duplicated: 
     const areAllThere = duplicates.flat().every((change) => isThere(change) || isMerged(change));
     const unmerged = duplicates.filter((duplicate) => !duplicate.some(isMerged));
     const excluded = areAllThere && unmerged.length === duplicates.length ? allButLeast(duplicates) : unmerged;
+    const counted = duplicates.flatMap((duplicate) => (excluded.includes(duplicate) ? [] : duplicate));
     for (const { share, version, ...more } of excluded.flat()) {
       const name = dotKey(share);
-      const { versions, ...sum } = uncounted.get(name) ?? { ...NO_AMOUNTS, versions: [] };
-      uncounted.set(name, { ...sumOf(sum, more), versions: [...versions, version] });
+      const { versions, countedIn, ...sum } = uncounted.get(name) ?? { ...NO_AMOUNTS, versions: [], countedIn: [] };
+      uncounted.set(name, {
+        ...sumOf(sum, more),
+        versions: [...versions, version],
+        countedIn: [...countedIn, ...counted.map((change) => change.share)],
+      });
       if (!areAllThere) partlyDeleted.add(name);
     }
   }

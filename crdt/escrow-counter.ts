@@ -4,6 +4,7 @@ import { nodeOfActor } from "../src/core/kernel/ids.ts";
 import type { CrdtType, Plan, SeenCell, SlotView } from "./contract.ts";
 import { type CountOp, MAX_STEP, type Runs, type Unheard } from "./counter.ts";
 import { compareDots, type Dot, dotKey } from "./dot.ts";
+import { afterPayingDebts } from "./escrow-debts.ts";
 import { planMerge } from "./escrow-merge.ts";
 import { awaitsOpening, opened, openIdsOf, type Witnesses } from "./escrow-opening.ts";
 import {
@@ -106,41 +107,61 @@ export const bounded: CrdtType<BoundedOp, Bounded> = {
   name: "bounded",
   plan: (op, slot) => {
     const unheard = "unheard" in op ? op.unheard : undefined;
-    const all = sharesIn(slot.live).map((share) => stillWaiting(share, unheard));
-    const shares = withoutMerged(all, slot.actor);
     const runs = "runs" in op && op.runs ? op.runs : [slot.actor];
-    const own = shares.filter((share) => share.name === null || runs.includes(runOf(share, share.name)));
-    switch (op.op) {
-      case "bound":
-        return begin(op, all, slot);
-      case "increment":
-        return count(op, slot.path, shares, own);
-      case "release":
-        return release(op, shares, own);
-      case "hold":
-        return planShares(missingShares(shares, own), "moved");
-      case "give":
-        return give(op, shares, own);
-      case "merge":
-        return hasFeature(slot, "shareMerges") ? planMerge(shares, own, sharesIn(op.stable)) : NOTHING;
-      case "open":
-        return planShares(
-          own.filter(isNamed(op.share)).flatMap((share) => opened(share, shares, op.witnesses) ?? []),
-          "moved",
-        );
-      case "inherit":
-        return inherit(op, shares, slot);
-      case "unbound":
-        return planShares(own.filter(isNamed(op.share)).map(unbound), "moved");
-      case "end":
-        return {
-          adds: [],
-          removes: all.filter(isNamed(op.share)).flatMap((share) => (share.counted > op.counted ? [] : share.cells)),
-        };
-    }
+    const isOwn = (share: Share): boolean => share.name === null || runs.includes(runOf(share, share.name));
+    const stored = sharesIn(slot.live);
+    const payers: Share[] = [];
+    const all = stored.map((share) => {
+      const mayWrite = op.op === "inherit" ? isInherited(share, op) : isOwn(share);
+      const payer = unheard && mayWrite ? afterPayingDebts(share, stored, unheard) : null;
+      if (payer) payers.push(payer);
+      return payer ?? stillWaiting(share, unheard);
+    });
+    return withPayments(planOp(op, slot, all, isOwn), payers);
   },
   show: (cells) => totalOf(sharesIn(cells)),
 };
+
+function planOp(op: BoundedOp, slot: SlotView, all: readonly Share[], isOwn: (share: Share) => boolean): Plan {
+  const shares = withoutMerged(all, slot.actor);
+  const own = shares.filter(isOwn);
+  switch (op.op) {
+    case "bound":
+      return begin(op, all, slot);
+    case "increment":
+      return count(op, slot.path, shares, own);
+    case "release":
+      return release(op, shares, own);
+    case "hold":
+      return planShares(missingShares(shares, own), "moved");
+    case "give":
+      return give(op, shares, own);
+    case "merge":
+      return hasFeature(slot, "shareMerges") ? planMerge(shares, own, sharesIn(op.stable)) : NOTHING;
+    case "open":
+      return planShares(
+        own.filter(isNamed(op.share)).flatMap((share) => opened(share, shares, op.witnesses) ?? []),
+        "moved",
+      );
+    case "inherit":
+      return inherit(op, shares, slot);
+    case "unbound":
+      return planShares(own.filter(isNamed(op.share)).map(unbound), "moved");
+    case "end":
+      return {
+        adds: [],
+        removes: all.filter(isNamed(op.share)).flatMap((share) => (share.counted > op.counted ? [] : share.cells)),
+      };
+  }
+}
+
+/** Also writes the shares that have paid a debt and that the plan leaves out, because it may rely on their payments. */
+function withPayments(plan: Plan, payers: readonly Share[]): Plan {
+  if (payers.length === 0) return plan;
+  const unwritten = payers.filter(({ cells }) => !cells.some((cell) => plan.removes.includes(cell)));
+  const { adds, removes } = planShares(unwritten, "moved");
+  return { adds: [...plan.adds, ...adds], removes: [...plan.removes, ...removes] };
+}
 
 const NOTHING: Plan = { adds: [], removes: [] };
 function totalOf(all: readonly Share[]): Bounded {
@@ -315,10 +336,12 @@ function withInitial(share: Share, { value, down, up }: Share): Share {
   return unopened ? { ...share, unopened: { ...unopened, value, down: down ?? 0n, up: up ?? 0n } } : share;
 }
 
+function isInherited(share: Share, { shares, from }: BoundedOp & { op: "inherit" }): boolean {
+  return shares.some((name) => isNamed(name)(share) && from.includes(runOf(share, name)));
+}
+
 function inherit(op: BoundedOp & { op: "inherit" }, shares: readonly Share[], { actor }: SlotView): Plan {
-  const lost = op.shares.flatMap((name) =>
-    shares.filter(isNamed(name)).filter((share) => op.from.includes(runOf(share, name))),
-  );
+  const lost = shares.filter((share) => isInherited(share, op));
   return planShares(
     lost.map((share) => ({ ...share, heir: actor })),
     "moved",

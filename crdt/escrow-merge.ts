@@ -1,6 +1,7 @@
 import { type NodeId, nodeOfActor } from "../src/core/kernel/ids.ts";
 import type { Plan } from "./contract.ts";
 import { compareDots, type Dot, type DotKey, dotKey } from "./dot.ts";
+import { afterPayingDebts } from "./escrow-debts.ts";
 import { awaitsOpening, opened } from "./escrow-opening.ts";
 import { isMergedInto, type Move, netGiven, type Rights } from "./escrow-share.ts";
 import {
@@ -208,7 +209,8 @@ function hasSteps(shares: readonly Share[], node: NodeId): boolean {
   const isUntidy = (share: Named): boolean =>
     share.isClosed || [...share.moves.values()].some(isGone) || collectedFromClosed(share, shares) !== share;
   const isOwn = (share: Named): boolean => nodeOfActor(runOf(share, share.name)) === node;
-  if (shares.filter(hasName).some((share) => awaitsOpening(share) && isOwn(share))) return true;
+  const isDue = (share: Named): boolean => awaitsOpening(share) || afterPayingDebts(share, shares, []) !== null;
+  if (shares.filter(hasName).some((share) => isOwn(share) && isDue(share))) return true;
   const chains = chainsOf(shares, isOwn);
   return chains.some((chain) => chain.length > 1 || chain.some(isUntidy));
 }

@@ -101,6 +101,8 @@ export interface Amounts extends Rights {
 export interface Uncounted extends Amounts {
   /** The versions of the share that these requests left. */
   readonly versions: readonly number[];
+  /** The names of the shares in which these requests count (escrow-debts.ts). */
+  readonly countedIn: readonly Dot[];
 }
 
 /** The most waiting rights that one share tracks separately. Higher: more rights become free in the order of their

@@ -88,7 +88,7 @@ export function isDeleted(shares: readonly Pick<ShareContent, "counted">[]): boo
   return shares.every(({ counted }) => counted === 0);
 }
 
-export const ALL_COUNTS: Uncounted = { value: 0n, down: 0n, up: 0n, versions: [] };
+export const ALL_COUNTS: Uncounted = { value: 0n, down: 0n, up: 0n, versions: [], countedIn: [] };
 
 function shareOf({ kind: _, moves, waiting = [], ...rest }: ShareContent, dot: Dot | null): Omit<Share, "cells"> {
   const { uncounted = ALL_COUNTS } = rest;

@@ -25,11 +25,12 @@ import { Disk, MergingShop, Run } from "./share-merge-model.ts";
 
 /** These merge enough shares. After a change, check the planted bugs of test/mutants/of-the-shares.ts. */
 const REGRESSION_SEEDS = Array.from({ length: 15 }, (_, i) => i + 1);
-// Seed 693902 fails, and joins the list once its fault is fixed. B sells a delivery that all owners have. A's disk is
-// rolled back, and A accepts a retry of that delivery. A's duplicate is the one that counts, so its amount is sold again.
 /** More: MERGE_SEEDS=5000 npx vitest run test/crdt/laws-merged-shares.test.ts */
 const SEEDS = seedsFor("merged shares", {
-  regression: REGRESSION_SEEDS,
+  regression: [
+    ...REGRESSION_SEEDS,
+    693_902, // a rolled-back node accepted the retry of a delivery that was sold, and sold it again
+  ],
   gate: 10,
   all: 25,
   campaign: process.env.MERGE_SEEDS,
@@ -100,6 +101,27 @@ describe("a merge of shares", () => {
     old.write({ op: "increment", by: 5n }, "delivery");
     run.hear(old);
     expect([run.cells.length, bounded.show(run.cells).value]).toEqual([2, 15n]);
+  });
+
+  it("pays for a sold delivery that a disk which was rolled back accepts again, without a client's write", () => {
+    const [old, seller] = [new Run(parseNodeId("a"), 0, new Disk()), new Run(parseNodeId("b"), 1, new Disk())];
+    const runs = [old, seller, new Run(parseNodeId("c"), 2, new Disk())];
+    const meet = (): void => {
+      for (const a of [...runs, ...runs]) for (const b of runs) if (a !== b) a.hear(b);
+    };
+    seller.write({ op: "bound", value: 0n, min: 0n, max: null, id: 7 });
+    const rolledBack = new Run(old.node, 3, new Disk());
+    rolledBack.hear(seller);
+    seller.write({ op: "increment", by: 5n }, "delivery");
+    meet();
+    seller.write({ op: "increment", by: -4n });
+    runs[0] = rolledBack;
+    rolledBack.write({ op: "increment", by: 5n }, "delivery");
+    for (let round = 0; round < 2; round++) {
+      meet();
+      rolledBack.merge();
+    }
+    expect(Object.fromEntries(rolledBack.held.map(({ node, down }) => [node, down]))).toEqual({ a: 1n, b: 0n });
   });
 
   it("is not undone by a stray record", () => {

@@ -2,7 +2,7 @@
 // The CRDT code is real. Fencing, stability and receipts are reduced to their rules.
 
 import { expect } from "vitest";
-import type { Cell, Dot, Entry, Held, Row, ShareChange, SlotOp } from "../../crdt/index.ts";
+import type { Cell, Dot, Entry, Held, Row, ShareChange, Side, SlotOp } from "../../crdt/index.ts";
 import {
   applyEntry,
   bounded,
@@ -45,6 +45,11 @@ import type { Rng } from "../../src/core/kernel/rng.ts";
 
 const idOf = (name: string): Uint8Array => utf8(name.padEnd(16));
 
+const SIDES = ["down", "up"] as const;
+const heldIn = (row: Row): readonly Held[] => boundedIn(row)[0]?.held ?? [];
+const freeIn = (share: Held, side: Side): bigint =>
+  share.waiting.reduce((free, rights) => free - rights[side], share[side] ?? 0n);
+
 export class Disk {
   readonly state = emptyPartition();
   readonly log: Entry[] = [];
@@ -52,8 +57,12 @@ export class Disk {
   row: Row = EMPTY_ROW;
   /** Runs that started before this time are fenced. */
   since = 0;
+  /** For each node, the log's length after the last duplicate that took rights from it which no longer waited. */
+  readonly revokedAt = new Map<NodeId, number>();
 
   apply(entry: Entry): void {
+    const isDuplicate = entry.request && this.receipts.has(toHex(entry.request.id));
+    const before = isDuplicate ? heldIn(this.row) : [];
     const row = openRow(this.row);
     applyEntry(this.state, row, entry);
     this.log.push(entry);
@@ -70,6 +79,11 @@ export class Disk {
       if (copies.length > 1) noteChanges(row, copies);
     }
     this.row = closeRow(row);
+    for (const share of before) {
+      const after = heldIn(this.row).find(({ name }) => dotKey(name) === dotKey(share.name));
+      const isRevoked = after && SIDES.some((side) => freeIn(after, side) < freeIn(share, side));
+      if (isRevoked && share.node !== nodeOfActor(entry.actor)) this.revokedAt.set(share.node, this.log.length);
+    }
   }
 }
 
@@ -93,7 +107,7 @@ export class Run {
   }
 
   get held(): readonly Held[] {
-    return boundedIn(this.disk.row)[0]?.held ?? [];
+    return heldIn(this.disk.row);
   }
 
   get cells(): Cell[] {
@@ -216,12 +230,26 @@ export class MergingShop {
     expect(bounded.show(cells), "nothing is lost").toEqual({ value: this.stock, min: 0n, max: this.#max });
     expect(clientsPartOf(cells)).toMatchObject({ value: this.stock, min: 0n, max: this.#max });
     for (const name of this.#names.values()) expect(hasCounterOf(disk.row, [], name), "a hold returns").toBe(true);
-    const fenced = held.filter(({ run }) => !this.runs.some(({ mayCountFor }) => mayCountFor(run)));
+    const isFenced = ({ run }: Held): boolean => !this.runs.some(({ mayCountFor }) => mayCountFor(run));
+    const fenced = held.filter(isFenced);
     if (fenced.length === 0) this.#checkSize(cells);
-    let sold = 0n;
-    for (const run of this.runs) while (sold <= this.stock && this.#try(run, { op: "increment", by: -1n })) sold++;
-    const lost = fenced.reduce((sum, { down }) => sum + (down ?? 0n), 0n);
-    expect(sold, "all can be sold that isn't fenced").toBe(this.stock - lost);
+    this.#sellOut();
+    // A debt stays while the share that pays it is fenced (crdt/escrow-debts.ts).
+    const left = this.#any().held.filter((share) => isFenced(share) || (share.down ?? 0n) < 0n);
+    const unsold = left.reduce((sum, { down }) => sum + (down ?? 0n), 0n);
+    expect(this.stock, "all can be sold that isn't fenced").toBe(unsold);
+    this.#any().write({ op: "inherit", shares: fenced.map(({ name }) => name), from: fenced.map(({ run }) => run) });
+    this.#sellOut();
+    expect(this.stock, "all can be sold once after a reclaim").toBe(0n);
+  }
+
+  #sellOut(): void {
+    for (let round = 0; round < 2; round++) {
+      for (const run of this.runs)
+        while (this.#try(run, { op: "increment", by: -1n }))
+          expect(--this.stock, "nothing is oversold").toBeGreaterThanOrEqual(0n);
+      this.#meet();
+    }
   }
 
   /** Each node keeps one share, and those with a duplicate that doesn't count. No share lists a merged one. */
@@ -287,15 +315,17 @@ export class MergingShop {
     else this.#count(next);
   }
 
-  /** Loses only entries that another disk has, as if clients sold at `w=2`. Otherwise no node could know of the loss. */
+  /** Loses only entries that another disk has, as if clients sold at `w=2`. Otherwise no node could know of the loss.
+   *  It also keeps a duplicate that took free rights from this node after an earlier rollback of another node. Losing
+   *  that one can sell a delivery twice, as docs/concepts/reliability.md says. */
   #rollBack(run: Run): void {
     const others = this.runs.filter((other) => other !== run);
-    const { log, since } = run.disk;
+    const { log, since, revokedAt } = run.disk;
     const lastOnlyHere = log.findLastIndex((entry) => !others.some(({ disk }) => includes(disk.state.vector, entry)));
     const disk = new Disk();
     disk.since = since;
-    for (const entry of log.slice(0, Math.max(1, lastOnlyHere + 1, log.length - this.#rng.below(30))))
-      disk.apply(entry);
+    const kept = Math.max(1, lastOnlyHere + 1, revokedAt.get(run.node) ?? 0, log.length - this.#rng.below(30));
+    for (const entry of log.slice(0, kept)) disk.apply(entry);
     for (const other of others) {
       other.levelled.delete(run.node);
       if (!other.isLevel) other.shownAtStart.clear();

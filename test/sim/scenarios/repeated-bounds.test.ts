@@ -1,4 +1,5 @@
 import { describe, expect, it } from "vitest";
+import { startOne } from "../../cluster/control-plane/clusters.ts";
 import { SimCluster } from "../cluster.ts";
 import { allReady, del, everywhere, get, ops, said } from "./kit.ts";
 
@@ -112,6 +113,41 @@ describe("what two nodes took for one request of a counter with bounds", () => {
       await cluster.converged();
       expect(await everywhere(cluster, "seats")).toEqual([7, 7, 7]);
     });
+  });
+});
+
+// The names of the shares decide which duplicate counts: the retry's at "eu", and the sold one otherwise.
+it.each([
+  { seller: "us", rolledBack: "eu" },
+  { seller: "eu", rolledBack: "us" },
+])("a delivery that $seller has sold isn't sold again after a retry at the rolled-back $rolledBack", async (nodes) => {
+  const { seller, rolledBack } = nodes;
+  const c = new SimCluster({ seed: 23 });
+  const deliver = (node: string) => ops(c, node, "tickets", [{ op: "increment", by: 5 }], "", named);
+  await c.kernel.run(async () => {
+    await allReady(c);
+    await ops(c, "ap", "tickets", [bound(0)], "?w=all");
+    await c.kernel.sleep(5_000);
+    const image = c.wholeImage(rolledBack);
+    await deliver(seller);
+    expect((await ops(c, seller, "tickets", [{ op: "decrement", by: 5 }], "?w=all")).status).toBe(200);
+    c.crash(rolledBack);
+    c.restoreWhole(rolledBack, image);
+    c.cutRegion(rolledBack);
+    await startOne(c, rolledBack);
+    const retry = await deliver(rolledBack);
+    expect([retry.status, await get(c, rolledBack, "tickets")]).toEqual([200, 5]);
+    c.heal();
+    await c.converged();
+    await c.kernel.sleep(5_000);
+    const sellAll = async (): Promise<number> => {
+      let sold = 0;
+      for (const node of [rolledBack, seller, "ap"]) sold += await sellOut(c, node, "tickets");
+      return sold;
+    };
+    expect(await sellAll(), "nothing is left").toBe(0);
+    await ops(c, seller, "tickets", [{ op: "increment", by: 3 }], "?w=all");
+    expect(await sellAll(), "the next delivery is sold in full").toBe(3);
   });
 });
 
