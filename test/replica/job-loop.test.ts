@@ -1,6 +1,8 @@
 import { describe, expect, it } from "vitest";
-import type { Row } from "../../crdt/index.ts";
+import { type Dot, type Entry, HLC_ZERO, type Row } from "../../crdt/index.ts";
 import { utf8 } from "../../src/core/kernel/bytes.ts";
+import { FEATURES } from "../../src/core/kernel/features.ts";
+import { makeActorId, type NodeId } from "../../src/core/kernel/ids.ts";
 import type { ClientWrite } from "../../src/replica/api.ts";
 import type { Accepted } from "../../src/replica/write/jobs.ts";
 import type { Pipeline } from "../../src/replica/write/pipeline.ts";
@@ -142,6 +144,56 @@ describe("while a commit is under way", () => {
       expect(await alone).toEqual([2, 2]);
       expect(outcome(await third)).toEqual({ first: 3, registers: ["three"] });
       expect(failures).toEqual([]);
+    });
+  });
+});
+
+describe("a write depends on the last request that a peer accepted for its record", () => {
+  const actor = makeActorId("us" as NodeId, 1, 1);
+
+  function peerRequest(seq: number): Entry {
+    const request = { id: new Uint8Array(16).fill(seq), body: new Uint8Array(8) };
+    const stamp = { hlc: HLC_ZERO, author: "a", suspect: false };
+    return { ...KEY, actor, first: seq, adds: [], removes: [], stamp, request };
+  }
+
+  async function dependencyOfWrite(pipeline: Pipeline, write = assign("own")): Promise<Dot | undefined> {
+    const [result] = await pipeline.write([write], true);
+    if (result instanceof Error) throw result;
+    return result?.entry && "adds" in result.entry ? result.entry.after : undefined;
+  }
+
+  it("if both share a commit, and in later commits", async () => {
+    await withPipeline(async (pipeline, _, { owners, store }) => {
+      owners.agree(FEATURES.duplicates);
+      const sizes = sizesOf(store);
+      const [, dependency] = await Promise.all([pipeline.receive([peerRequest(1)]), dependencyOfWrite(pipeline)]);
+      expect([dependency, sizes]).toEqual([{ actor, seq: 1 }, [2]]);
+      expect(await dependencyOfWrite(pipeline)).toEqual({ actor, seq: 1 });
+    });
+  });
+
+  it("if the request's commit is still in flight", async () => {
+    await withPipeline(async (pipeline, _, { owners, store, env }) => {
+      owners.agree(FEATURES.duplicates);
+      const sizes = sizesOf(store);
+      const received = pipeline.receive([peerRequest(1)]);
+      await until(env, () => sizes.length > 0);
+      const { partition } = pipeline.place(KEY);
+      const write = assign("own", () => expect(pipeline.partition(partition).state.vector.size).toBe(0));
+      expect(await dependencyOfWrite(pipeline, write)).toEqual({ actor, seq: 1 });
+      await received;
+    });
+  });
+
+  it("but not on one that a full disk refused", async () => {
+    await withPipeline(async (pipeline, _, { owners, disk }) => {
+      owners.agree(FEATURES.duplicates);
+      await pipeline.receive([peerRequest(1)]);
+      disk.isFull = true;
+      await expect(pipeline.receive([peerRequest(2)])).rejects.toMatchObject({ slug: "disk-full" });
+      disk.isFull = false;
+      expect(await dependencyOfWrite(pipeline)).toEqual({ actor, seq: 1 });
     });
   });
 });

@@ -143,7 +143,7 @@ function addRequestMetadata(
   if (requestId !== undefined && hasFeature(batch.context.owners, "requestIds")) entry.requestId = requestId;
   // A node must have the preceding request before this entry. Otherwise it would treat a retry of that request as new,
   // and undo this write.
-  const last = batch.context.owners.mayNoteDuplicates ? author.lastTaken(working.id) : undefined;
+  const last = batch.context.owners.mayNoteDuplicates ? batch.lastPeerRequest(working.id) : undefined;
   if (last && last.actor !== author.actor) entry.after = last;
 }
 

@@ -21,8 +21,6 @@ export interface Author {
   /** For a request that added to such shares: true once no node can accept it again, and all its duplicates have
    *  arrived here. */
   readonly hasAllHeard: (partition: number, dot: Dot) => boolean;
-  /** The last request that another node accepted for this record, as far as this node remembers. */
-  readonly lastTaken: (row: string) => Dot | undefined;
 }
 
 /** Throws Unavailable if the write belongs to another replica, or if its record's leaf is damaged. */

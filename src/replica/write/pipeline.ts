@@ -25,6 +25,7 @@ import { GroupCommit } from "./group-commit.ts";
 import { RowsTooHeavy } from "./heavy-jobs.ts";
 import type { Accepted, ProgramWrite, Received } from "./jobs.ts";
 import { OwnActors } from "./own-actors.ts";
+import { PeerRequests } from "./peer-requests.ts";
 import { Planner } from "./planner.ts";
 import { CommittedRowCache } from "./row-cache.ts";
 import { RunActor } from "./run-actor.ts";
@@ -89,6 +90,7 @@ export class Pipeline {
   readonly commitSeconds: Histogram = new Histogram();
   readonly #loop: GroupCommit;
   readonly #locator: KeyLocator;
+  readonly #peerRequests = new PeerRequests();
   readonly #unsavedDamage: Commit["damaged"][number][] = [];
 
   constructor(options: PipelineOptions) {
@@ -261,6 +263,7 @@ export class Pipeline {
       hlc,
       under,
       watches: this.watches,
+      committedRequests: this.#peerRequests,
     });
   }
 
@@ -320,6 +323,7 @@ export class Pipeline {
     }
     this.tail.append(parts.log);
     this.rows.publish(changed);
+    this.#peerRequests.publish(batch.peerRequests);
     if (this.onReceipt) for (const { place, receipt } of batch.receipts.written()) this.onReceipt?.(place, receipt);
     if (!isEmpty)
       this.#options.onCommit({

@@ -1,4 +1,4 @@
-import type { Dot, Entry, Hlc, PartitionState, Partitions, Stamp } from "../../../crdt/index.ts";
+import type { Entry, Hlc, PartitionState, Partitions, Stamp } from "../../../crdt/index.ts";
 import {
   cellsMetBy,
   compareDots,
@@ -16,7 +16,6 @@ import {
 import { InputError } from "../../core/kernel/assert.ts";
 import type { ActorId, NodeId } from "../../core/kernel/ids.ts";
 import { startOfActor } from "../../core/kernel/ids.ts";
-import { LruMap } from "../../core/kernel/lru-map.ts";
 import { stepsCounted, type Turns, turnsOf } from "../../runtime/async/counted-work.ts";
 import type { Env } from "../../runtime/env/env.ts";
 import type { RowKey, Store } from "../../storage/store.ts";
@@ -50,10 +49,6 @@ import type { Watches } from "./watches.ts";
 // The planning stage of the write pipeline: it prefetches rows, and applies jobs to them in memory.
 
 const DELETED = { author: "starling", reason: "a delete or a TTL had seen this repeated request" };
-
-/** For how many records the planner remembers the last request that another node accepted. Higher: an entry that comes
- *  long after such a request still waits for it on other nodes; each record takes some 200 bytes. */
-const TAKEN_MAX = 10_000;
 
 export interface PlannerOptions {
   /** Marks a leaf as damaged, so that it takes no local writes until a peer has repaired it. */
@@ -94,13 +89,10 @@ export class Planner {
   readonly #receipts: ReceiptReader;
 
   #hasQuarantined = false;
-  /** By record, the last request that another node accepted. */
-  readonly #lastTaken = new LruMap<string, Dot>(TAKEN_MAX);
   /** The part of an Author that is the same for all writes. */
-  readonly #sharedAuthorFields: Pick<Author, "mayCountFor" | "hasAllHeard" | "lastTaken"> = {
+  readonly #sharedAuthorFields: Pick<Author, "mayCountFor" | "hasAllHeard"> = {
     mayCountFor: (run) => this.#rows.runs.mayCountFor(run),
     hasAllHeard: (partition, dot) => this.#rows.runs.hasAllHeard(partition, dot),
-    lastTaken: (row) => this.#lastTaken.get(row),
   };
 
   constructor(options: PlannerOptions, rows: PlannedRows) {
@@ -339,8 +331,8 @@ export class Planner {
       const { hlc, suspect } = this.#options.nextStamp(last);
       return reason === undefined ? { hlc, author, suspect } : { hlc, author, suspect, reason };
     };
-    const { mayCountFor, hasAllHeard, lastTaken } = this.#sharedAuthorFields;
-    return { actor: this.#rows.actor, stampOf, nowMs, mayCountFor, hasAllHeard, lastTaken };
+    const { mayCountFor, hasAllHeard } = this.#sharedAuthorFields;
+    return { actor: this.#rows.actor, stampOf, nowMs, mayCountFor, hasAllHeard };
   }
 
   #receive(batch: Transaction, { placed, gaps, done }: Arrival): () => void {
@@ -354,7 +346,7 @@ export class Planner {
         } catch (error) {
           throw this.#failed(batch, partition, entry, error);
         }
-        if (entry.request) this.#lastTaken.set(working.id, { actor: entry.actor, seq: lastSeq(entry) }, 1);
+        if (entry.request) batch.peerRequests.set(working.id, { actor: entry.actor, seq: lastSeq(entry) });
       },
     };
     const late = placed.filter(({ entry, partition }) => {

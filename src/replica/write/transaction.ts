@@ -1,5 +1,6 @@
 import type {
   Digest,
+  Dot,
   Entry,
   Group,
   Hlc,
@@ -52,6 +53,7 @@ import type { KeyLocation } from "../rows/row-ids.ts";
 import type { ClientWrite } from "../types/records.ts";
 import type { ReplicaSet } from "../types/replica-set.ts";
 import { ConflictTracker } from "./conflict-tracker.ts";
+import type { PeerRequests } from "./peer-requests.ts";
 import type { Watches } from "./watches.ts";
 
 // The write set of a transaction, isolated from readers until it is durable (invariant I1 in docs/internals/design.md).
@@ -122,6 +124,8 @@ export interface TransactionStart {
   readonly under: Transaction | null;
   /** Learns of each change. A trial has none. */
   readonly watches?: Watches;
+  /** The requests of committed batches. A trial finds them through `under`. */
+  readonly committedRequests?: PeerRequests;
 }
 
 /** The changes of one transaction while it is planned: rows, vectors and log entries, on copies. Nothing is visible
@@ -133,6 +137,8 @@ export class Transaction {
   readonly edits: Edit[] = [];
   readonly #forgotten: (RowKey & { readonly slot: number })[] = [];
   readonly receipts: Receipts;
+  /** By rowId, the last request in this batch that another node accepted. */
+  readonly peerRequests = new Map<string, Dot>();
   /** Rows that have a counter again after a delete had removed it. Only the receipts still know its requests. */
   readonly returned = new Set<string>();
   /** Rows in which a duplicate request may have outlived a delete or an expiry, with this node's removals of them. */
@@ -149,6 +155,7 @@ export class Transaction {
   hlc: Hlc;
   #under: Transaction | null;
   readonly #watches: Watches | undefined;
+  readonly #committedRequests: PeerRequests | undefined;
 
   constructor(context: TransactionContext, wallMs: number, start: TransactionStart) {
     this.context = context;
@@ -157,6 +164,7 @@ export class Transaction {
     this.hlc = start.hlc;
     this.#under = start.under;
     this.#watches = start.watches;
+    this.#committedRequests = start.committedRequests;
     this.receipts = new Receipts(start.under?.receipts ?? null);
     const { sha256, owners, maxDriftMs } = context;
     this.conflicts = new ConflictTracker(sha256, (node) => owners.regions.get(node), wallMs, maxDriftMs);
@@ -230,6 +238,11 @@ export class Transaction {
 
   rowOf(id: string): WorkingRow {
     return present(this.rows.get(id), "a batch has read every row that it touches");
+  }
+
+  /** The last request that another node accepted for this row, as far as this node remembers. */
+  lastPeerRequest(id: string): Dot | undefined {
+    return this.peerRequests.get(id) ?? this.#under?.lastPeerRequest(id) ?? this.#committedRequests?.lastOf(id);
   }
 
   /** The partition's state to change in this batch. */
