@@ -70,3 +70,4 @@ writeFileSync(
   join(folder, "not-run.txt"),
   notRun.sort((a, b) => Number.parseInt(b, 10) - Number.parseInt(a, 10)).join(""),
 );
+console.log(`The lines that didn't run are listed in ${join(folder, "not-run.txt")}`);
