@@ -59,11 +59,23 @@ export class Departures {
 
   async #decommission(name: string): Promise<void> {
     await this.#ask(name, "decommission", 202);
+    void this.#acceptLostShards(name);
     await this.#cluster.until(() => this.#isGone(name), LEAVES_WITHIN_MS, `${name} has left`);
     // One that was started anew meanwhile waits for somebody to stop it.
     await this.#cluster.kernel.sleep(TRY_MS);
     if (this.#cluster.isAlive(name)) this.#cluster.crash(name);
     this.#leave(name);
+  }
+
+  /** No node copies a lost shard, so its holder can't leave until an operator accepts the loss. Losses at other nodes
+   *  must not delay the departure, and stay until the end of the run. The ledgers still report each missing write. */
+  async #acceptLostShards(name: string): Promise<void> {
+    const member = this.#cluster.member(name);
+    while (!member.hasLeft) {
+      // A disk fault may fail the commit. The next round tries again.
+      void member.running?.placement.shards.acceptLoss(false).catch(() => null);
+      await this.#cluster.kernel.sleep(TRY_MS);
+    }
   }
 
   /** By what the others have agreed on. */
