@@ -9,14 +9,15 @@ import { isMainThread, threadId } from "node:worker_threads";
 
 const FOLDER = process.env.COVERAGE_DIR;
 const PRODUCT = ["crdt", "gossip", "src"].map((name) => new URL(`../dist/${name}/`, import.meta.url).href);
-/** Asks a process to save its counts. A process without this recorder ignores the signal. */
+/** Asks a process to save its counts. Unlike most signals, this one ends no process. */
 const SAVE_SIGNAL = "SIGURG";
 /** A stopped or busy process doesn't respond. Its counts are then lost, which can only lower the result. */
-const SAVE_TIMEOUT_MS = 1_000;
+const SAVE_TIMEOUT_MS = 10_000;
 /** Threads get no signals, and they end without notice. */
 const THREAD_INTERVAL_MS = 500;
 
-const savedMarker = (pid) => join(FOLDER, `${pid}.saved`);
+/** This file exists from the start of a process with this recorder until it has saved its counts on request. */
+const unsavedMarker = (pid) => join(FOLDER, `${pid}.unsaved`);
 
 const session = new Session();
 session.connect();
@@ -36,21 +37,21 @@ function save() {
 function waitUntilSaved(pid) {
   const deadline = performance.now() + SAVE_TIMEOUT_MS;
   const neverSet = new Int32Array(new SharedArrayBuffer(4));
-  while (!existsSync(savedMarker(pid)) && performance.now() < deadline) Atomics.wait(neverSet, 0, 0, 5);
-  rmSync(savedMarker(pid), { force: true });
+  while (existsSync(unsavedMarker(pid)) && performance.now() < deadline) Atomics.wait(neverSet, 0, 0, 5);
 }
 
 const { kill } = ChildProcess.prototype;
 ChildProcess.prototype.kill = function (signal = "SIGTERM") {
-  const endsNode = this.spawnfile === process.execPath && (signal === "SIGKILL" || signal === "SIGTERM");
-  if (endsNode && kill.call(this, SAVE_SIGNAL)) waitUntilSaved(this.pid);
+  const isEnding = signal === "SIGKILL" || signal === "SIGTERM";
+  if (isEnding && existsSync(unsavedMarker(this.pid)) && kill.call(this, SAVE_SIGNAL)) waitUntilSaved(this.pid);
   return kill.call(this, signal);
 };
 
 process.on("exit", save);
-if (isMainThread)
+if (isMainThread) {
   process.on(SAVE_SIGNAL, () => {
     save();
-    writeFileSync(savedMarker(process.pid), "");
+    rmSync(unsavedMarker(process.pid), { force: true });
   });
-else setInterval(save, THREAD_INTERVAL_MS).unref();
+  writeFileSync(unsavedMarker(process.pid), "");
+} else setInterval(save, THREAD_INTERVAL_MS).unref();

@@ -40,7 +40,7 @@ async function countsByLine(source, recorded) {
 
 const sources = execFileSync("git", ["ls-files", "crdt", "gossip", "src"], { encoding: "utf8" })
   .split("\n")
-  .filter((path) => /(?<!\.d)\.tsx?$/.test(path));
+  .filter((path) => /(?<!\.d|\.test-kit)\.tsx?$/.test(path));
 const recorded = recordedCounts();
 const all = { run: 0, total: 0 };
 const folders = new Map();
