@@ -44,6 +44,7 @@ import type {
 // 3. In a counter with bounds, the duplicate that adds least counts. None counts if the counter was deleted.
 // 4. Two retried requests may replace each other, each at a different node. Rule 1 would hide both values, although
 //    nobody removed both. So both stay visible, as a conflict, until a later write replaces or removes them.
+//    A value that either of them replaced, and that is not part of their cycle, stays hidden.
 //
 // The rules never affect what another request wrote, even if it is an equal value. Writes are not duplicates if they
 // have no idempotency key, different keys, or one key with different bodies. A write whose values depend on what the

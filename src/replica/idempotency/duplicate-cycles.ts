@@ -20,11 +20,13 @@ interface Request {
 /** Decides which values are visible if one path has several live values whose other duplicates were removed or
  *  replaced. There are two cases. If each value was removed, or replaced by a later write, none is visible. If the
  *  values replaced each other, each at a different node, all are visible, because nobody removed all of them. Receipts
- *  distinguish the cases: a value is superseded if its chain of replacements leads to a removal or to a live value.
+ *  distinguish the cases: a value is superseded if its chain of replacements leads to a removal, to a live value, or to
+ *  a cycle that the value isn't part of.
  *  @param receipts the record's receipts; null if there are too many: then all such values are visible, and an operator
  *  sees a conflict */
 export function resolveDuplicateCycles(row: OpenRow, receipts: readonly Receipt[] | null): void {
-  const inCycles = new Set(tanglesIn(row).flat());
+  const tangles = tanglesIn(row);
+  const inCycles = new Set(tangles.flat());
   if (inCycles.size === 0) return;
   if (receipts === null) {
     letStand(row, (value) => inCycles.has(value));
@@ -48,23 +50,29 @@ export function resolveDuplicateCycles(row: OpenRow, receipts: readonly Receipt[
     }
     return false;
   };
-  const isSuperseded = (group: Group, seen: Set<Group>): boolean => {
-    seen.add(group);
-    const removed = group.flatMap((duplicate) => dotsOf(duplicate).filter((dot) => !row.cells.has(dotKey(dot))));
-    return removed.some((dot) => {
-      const by = removers.get(dotKey(dot));
-      // A write without an idempotency key is in no cycle: its value is live, or was removed.
-      if (!by) return true;
-      return by.some(
-        ({ group: next, duplicate }) =>
-          !duplicate.adds || isLive(duplicate) || (!seen.has(next) && isSuperseded(next, seen)),
-      );
-    });
+  /** The request and all that replaced it, directly or not. Null if that leads to a removal or a live value. */
+  const chainOf = (group: Group): ReadonlySet<Group> | null => {
+    const chain = new Set([group]);
+    for (const link of chain)
+      for (const key of link.flatMap(dotsOf).map(dotKey)) {
+        if (row.cells.has(key)) continue;
+        const by = removers.get(key);
+        // A write without an idempotency key is in no cycle: its value is live, or was removed.
+        if (!by || by.some(({ duplicate }) => !duplicate.adds || isLive(duplicate))) return null;
+        for (const next of by) chain.add(next.group);
+      }
+    return chain;
   };
-  letStand(row, (value) => {
-    const request = all.find(({ duplicate }) => isOf(value, duplicate));
-    return inCycles.has(value) && (!request || !isSuperseded(request.group, new Set()));
-  });
+  const superseded = new Set<DuplicatedValue>();
+  for (const tangle of tangles) {
+    const rivals = tangle.flatMap((value) => {
+      const group = all.find(({ duplicate }) => isOf(value, duplicate))?.group;
+      return group ? { value, group, chain: chainOf(group) } : [];
+    });
+    for (const { value, group, chain } of rivals)
+      if (!chain || rivals.some((rival) => chain.has(rival.group) && !rival.chain?.has(group))) superseded.add(value);
+  }
+  letStand(row, (value) => inCycles.has(value) && !superseded.has(value));
 }
 
 function dotsOf({ actor, first, last }: ReceiptDuplicate): Dot[] {
