@@ -65,6 +65,24 @@ describe("the twin that knows requests by their names", () => {
     expect(story.shown).toEqual({});
   });
 
+  // Each word lists the requests that one isolated node accepts, in order.
+  it.each([
+    { what: "a value that was replaced before a cycle", nodes: ["xyab", "ba"], shown: ["a", "b"] },
+    { what: "the duplicate of a value that was replaced before a cycle", nodes: ["xab", "ba", "x"], shown: ["a", "b"] },
+    { what: "a value in a cycle whose only duplicate was replaced", nodes: ["axb", "ba"], shown: ["a", "b"] },
+    { what: "a cycle that another cycle replaced", nodes: ["xy", "yx", "xab", "ba"], shown: ["a", "b"] },
+    { what: "a cycle that a later value replaced", nodes: ["abx", "ba"], shown: ["x"] },
+    { what: "no value of a cycle of three", nodes: ["ab", "bc", "ca"], shown: ["a", "b", "c"] },
+  ])("hides $what", ({ nodes, shown }) => {
+    const story = new Story();
+    const requests = new Map([..."abcxy"].map((name) => [name, put(name)]));
+    for (const names of nodes) {
+      const here: Copy[] = [];
+      for (const name of names) here.push(story.take(requests.get(name) as NamedRequest, ...here));
+    }
+    expect(story.shown).toEqual({ "": shown });
+  });
+
   it("removes an element, and no other one of its request", () => {
     const story = new Story();
     const both = does("both", { kind: "write", place: "x" }, { kind: "write", place: "y" });

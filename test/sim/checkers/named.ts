@@ -38,6 +38,13 @@ const END = "\u0000";
 const nameOf = (value: Value): string => value.split(END)[0] ?? "";
 const placeOf = (value: Value): string => value.split(END)[1] ?? "";
 
+/** The value and all that replaced it, directly or through others. Null among them stands for a removal. */
+function chainOf(value: Value, pairs: readonly Pair[]): Set<Value | null> {
+  const chain = new Set<Value | null>([value]);
+  for (const link of chain) for (const [replaced, by] of pairs) if (replaced === link) chain.add(by);
+  return chain;
+}
+
 const isCount = (effect: Effect): effect is Effect & { readonly kind: "count" } => effect.kind === "count";
 
 /** One record. Copies are taken in the order in which nodes took them. */
@@ -91,22 +98,21 @@ export class NamedTwin {
     return shown;
   }
 
-  /** A value that was removed is gone, in every copy. A replaced one is gone where what replaced it stands, or is gone for good
-   *  itself. Two that replaced each other, each at another node, both stand. */
+  /** A removal or a replacement of one duplicate applies to all (I14). The only exception is a cycle of values that
+   *  replaced each other at different nodes, if nothing outside the cycle removed or replaced any of them. A value of
+   *  such a cycle stays if it has a duplicate that no write replaced. */
   #standing(kept: Iterable<Copy>): Set<Value> {
-    const [values, pairs] = [new Set<Value>(), [] as Pair[]];
-    for (const copy of kept) {
-      const taken = this.#taken.get(copy);
-      for (const value of taken?.adds ?? []) values.add(value);
-      pairs.push(...(taken?.pairs ?? []));
-    }
-    const replaced = new Set(pairs.map(([value]) => value));
-    const gone = new Set<Value>();
-    for (let size = -1; size !== gone.size; ) {
-      size = gone.size;
-      for (const [value, by] of pairs) if (by === null || gone.has(by) || !replaced.has(by)) gone.add(value);
-    }
-    return new Set([...values].filter((value) => !gone.has(value)));
+    const taken = [...kept].flatMap((copy) => {
+      const { adds = [], pairs = [] } = this.#taken.get(copy) ?? {};
+      return { copy, adds, pairs };
+    });
+    const isReplacedIn = (copy: Copy, value: Value): boolean =>
+      taken.some((later) => later.copy.here.has(copy) && later.pairs.some(([replaced]) => replaced === value));
+    const live = taken.flatMap(({ copy, adds }) => adds.filter((value) => !isReplacedIn(copy, value)));
+    const pairs = taken.flatMap(({ pairs }) => pairs);
+    return new Set(
+      live.filter((value) => [...chainOf(value, pairs)].every((by) => by !== null && chainOf(by, pairs).has(value))),
+    );
   }
 
   /** Each request counts once, and not at all once a reset had seen any copy of it. */
