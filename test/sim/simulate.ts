@@ -17,6 +17,7 @@ import { Trouble } from "./faults.ts";
 import { HomeWatch, haveTheirCopies } from "./home-watch.ts";
 import { founded, newestState, setHome, whyNotSettled } from "./homes.ts";
 import { SEGMENT_MS_MAX } from "./links.ts";
+import { recoverIfNeeded } from "./lost-quorum.ts";
 import { CALM_RAFT, SUCCESSOR } from "./move-plan.ts";
 import { MoveWatch } from "./move-watch.ts";
 import { Operator } from "./operator.ts";
@@ -297,6 +298,7 @@ class Run {
         return readiness.peers().every(({ isUp }) => isUp) && readiness.check().ready;
       };
       await this.#cluster.until(() => names.every(isReady), this.#settleMs(), "all nodes answer for data");
+      if (this.#plan.home) await recoverIfNeeded(this.#cluster);
       await this.#homeSettled();
     } catch (error) {
       this.#violations.add("convergence", error instanceof Error ? error.message : String(error));
