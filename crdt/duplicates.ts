@@ -44,7 +44,8 @@ import type {
 // 3. In a counter with bounds, the duplicate that adds least counts. None counts if the counter was deleted.
 // 4. Two retried requests may replace each other, each at a different node. Rule 1 would hide both values, although
 //    nobody removed both. So both stay visible, as a conflict, until a later write replaces or removes them.
-//    A value that either of them replaced, and that is not part of their cycle, stays hidden.
+//    A value that either of them replaced, and that is not part of their cycle, stays hidden. As in rule 1, each
+//    field and each element is treated separately. If the receipts leave doubt about a cycle, the value is visible.
 //
 // The rules never affect what another request wrote, even if it is an equal value. Writes are not duplicates if they
 // have no idempotency key, different keys, or one key with different bodies. A write whose values depend on what the
@@ -86,7 +87,7 @@ export type IsRestored = (dot: Dot) => boolean;
 export function noteDuplicates(row: OpenRow, taken: readonly Taken[], isRestored: IsRestored = () => false): void {
   const places = new Map<string, Dot[]>();
   for (const cell of row.cells.values()) {
-    const place = taken.some((entry) => isOf(cell.dot, entry)) ? placeOf(cell) : null;
+    const place = taken.some((entry) => isOf(cell.dot, entry)) ? placeOfValue(cell) : null;
     if (place === null) continue;
     const same = places.get(place);
     if (same) same.push(cell.dot);
@@ -140,7 +141,7 @@ function isOf({ actor, seq }: Dot, { actor: author, first, last }: Taken): boole
 
 /** Identifies a value within its request: a request writes one value to a register, and each element once. Null for
  *  kinds that are counted or merged in another way. */
-function placeOf({ path, content }: Cell): string | null {
+export function placeOfValue({ path, content }: Cell): string | null {
   if (!IS_DUPLICATED[content.kind]) return null;
   if (content.kind === "element") return JSON.stringify([path, toHex(content.element)]);
   return JSON.stringify([path, content.kind]);
@@ -269,7 +270,7 @@ export function tanglesIn(row: Row): readonly (readonly DuplicatedValue[])[] {
   const places = new Map<string, DuplicatedValue[]>();
   for (const value of over) {
     const cell = row.cells.get(dotKey(value.dots[0] as Dot));
-    const place = cell && placeOf(cell);
+    const place = cell && placeOfValue(cell);
     if (place) places.set(place, [...(places.get(place) ?? []), value]);
   }
   return [...places.values()].filter((values) => values.length > 1);

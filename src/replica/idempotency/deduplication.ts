@@ -28,6 +28,7 @@ import { type KeyLocation, rowId } from "../rows/row-ids.ts";
 import type { ClientWrite, IdempotentWrite } from "../types/records.ts";
 import {
   groupsOf,
+  REMOVED_MAX,
   type Receipt,
   type ReceiptCount,
   type ReceiptDuplicate,
@@ -45,9 +46,6 @@ import { receiptRow } from "./receipts.ts";
 function requestAt(record: RowKey, { id }: IdempotencyKey): string {
   return `${rowId(record)}\0${toHex(id)}`;
 }
-
-/** A receipt names at most this many removed dots. A request that removed more replaced no single value. */
-const REMOVED_MAX = 32;
 
 const NONE: Sums = { plus: 0n, minus: 0n };
 const NOTHING: readonly never[] = [];

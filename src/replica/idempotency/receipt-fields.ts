@@ -5,6 +5,9 @@ import { EMPTY_BYTES, equalBytes, type Reader, type Writer } from "../../core/ke
 // (replica/legacy/old-receipts.ts). If several nodes accept the same request, for example during a network partition,
 // their log entries are duplicates.
 
+/** If an entry removed more dots than this, its receipt names none of them. */
+export const REMOVED_MAX = 32;
+
 export interface Receipt {
   /** Identifies the request. */
   readonly idempotencyKey: IdempotencyKey;
