@@ -18,6 +18,9 @@
 // A chain of which nothing else counts is absent. A context names the increments that its reader saw, so a reset with one is exact, too.
 // Only a removal of the whole record deletes increments of a chain that its node doesn't have.
 //
+// From feature level 6 on, a reset that leaves its counter with increments is absent while that counter has none. So a reset and a
+// concurrent delete leave nothing, as they do in either order.
+//
 // A share of a counter with bounds is what its run has counted in it: each change replaces the fact before. Who was refused is
 // not recorded.
 //
@@ -25,6 +28,7 @@
 // a register at the key itself, only the ends that cover it count.
 
 import { decodeElement } from "../../crdt/element.ts";
+import { samePath } from "../../crdt/path.ts";
 import type { RecordedRequest, Twin } from "../../crdt/replicas.test-kit.ts";
 import type { SlotType } from "../../crdt/type-names.ts";
 import type { SlotOp } from "../../crdt/types.ts";
@@ -58,6 +62,8 @@ export interface TwinRequest extends RecordedRequest {
   readonly isExact?: boolean;
   /** True if its context names counts. */
   readonly namesCounts?: boolean | undefined;
+  /** The paths of its resets that were written with the feature `dependentResets`. */
+  readonly dependentResets?: readonly (readonly string[])[];
 }
 
 interface Remembered {
@@ -82,6 +88,8 @@ interface Recording {
 
 export class NaiveTwin implements Twin {
   readonly #requests: Remembered[] = [];
+  /** The resets that are absent while their counter has no increments. */
+  readonly #dependent = new Set<Fact>();
   #facts = 0;
 
   record(request: TwinRequest): void {
@@ -102,6 +110,15 @@ export class NaiveTwin implements Twin {
     this.#end(recording, life);
     const facts = [...recording.made].filter((fact) => !recording.removed.has(fact));
     this.#requests[request.id] = { key: request.key, facts, removed, deleted };
+    this.#noteDependent(request, facts);
+  }
+
+  /** A reset never makes a counter absent at its own node, whatever that node has written. */
+  #noteDependent({ id, key, here, dependentResets = [] }: TwinRequest, facts: readonly Fact[]): void {
+    for (const path of dependentResets) {
+      if (!hasIncrements(this.#live(key, new Set([...here, id])), path)) continue;
+      for (const fact of facts) if (fact.kind === "reset" && samePath(fact.path, path)) this.#dependent.add(fact);
+    }
   }
 
   #deleted(key: string, requests: ReadonlySet<number>): Set<Fact> {
@@ -110,6 +127,12 @@ export class NaiveTwin implements Twin {
   }
 
   #live(key: string, requests: ReadonlySet<number>): Set<Fact> {
+    const live = this.#unremoved(key, requests);
+    for (const fact of live) if (this.#dependent.has(fact) && !hasIncrements(live, fact.path)) live.delete(fact);
+    return live;
+  }
+
+  #unremoved(key: string, requests: ReadonlySet<number>): Set<Fact> {
     const live = new Set<Fact>();
     const known: Remembered[] = [];
     for (const id of requests) {
@@ -411,6 +434,10 @@ function deleteExactly({ request, visible, shown, named, deleted }: Recording, o
 /** True if one of these increments belongs to the chain of the fact. */
 function isOfChains({ chain: [first] }: Fact, links: ReadonlySet<Fact>): boolean {
   return first !== undefined && [...links].some(({ chain }) => chain[0] === first);
+}
+
+function hasIncrements(facts: ReadonlySet<Fact>, path: readonly string[]): boolean {
+  return [...facts].some((fact) => fact.kind === "increment" && samePath(fact.path, path));
 }
 
 function cancelledBy(facts: Iterable<Fact>, deleted: ReadonlySet<Fact>): Set<Fact> {

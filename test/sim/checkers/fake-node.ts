@@ -86,6 +86,7 @@ export class FakeNode {
   state: PartitionState = emptyPartition();
   row: Row = { cells: new Map(), stubs: new Map() };
   pos = 0;
+  featureLevel = 1;
 
   constructor(scene: Scene, name: string) {
     this.#scene = scene;
@@ -104,7 +105,7 @@ export class FakeNode {
 
   /** Plans, applies and commits a write. `spoil` changes what its disk is told. */
   async write(ops: readonly Op[], tag: string, spoil: Spoil = {}): Promise<Entry> {
-    const { adds, removes } = planWrite(this.row, ops, "blind", this.actor, 1);
+    const { adds, removes } = planWrite(this.row, ops, "blind", this.actor, this.featureLevel);
     const stamp = { hlc: { ms: this.#scene.nowMs, counter: 0 }, author: "ann", reason: tag, suspect: false };
     const first = this.state.vector.seq(this.actor) + 1;
     const entry: Entry = { actor: this.actor, first, ...KEY, adds, removes, stamp };

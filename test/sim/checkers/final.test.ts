@@ -1,12 +1,13 @@
 import { describe, expect, it } from "vitest";
-import { encodeElement, VersionVector } from "../../../crdt/index.ts";
+import { type Entry, encodeElement, type Op, VersionVector } from "../../../crdt/index.ts";
+import { levelWith } from "../../../src/core/kernel/features.ts";
 import { Histogram } from "../../../src/core/kernel/histogram.ts";
 import { makeActorId, parseNodeId } from "../../../src/core/kernel/ids.ts";
 import type { ReplicaStatus } from "../../../src/replica/api.ts";
 import { assign, FakeNode, KEY, removeAll, Scene } from "./fake-node.ts";
 import type { Explained, FinalNode } from "./final.ts";
 import { checkFinal } from "./final.ts";
-import { keyId } from "./history.ts";
+import { keyId, Violations } from "./history.ts";
 import { Observer } from "./observer.ts";
 import { checkSums, checkValues, expectedOf } from "./values.ts";
 
@@ -166,6 +167,47 @@ describe("the checkers of final states reject", () => {
     const gone = finalOf(eu, { explained1: { vector: {}, dots: [], shown: null }, records: 0, listed: new Map() });
     checkFinal([gone], scene.ledger, scene.violations);
     expect(scene.violations.list).toEqual([]);
+  });
+});
+
+describe("the value of a counter that was reset", () => {
+  const DEPENDENT = levelWith("dependentResets");
+  const increment: Op = { path: [], slot: { op: "increment", by: 4n } };
+  const reset: Op = { path: [], slot: { op: "reset" } };
+
+  /** The values that the checker accepts after an increment, a reset at eu, and these concurrent writes at us. */
+  async function accepted(featureLevel: number, concurrent: readonly Op[]): Promise<unknown[]> {
+    const { scene, eu, us } = await level([]);
+    const write = async (node: FakeNode, op: Op): Promise<Entry> => {
+      node.featureLevel = featureLevel;
+      const entry = await node.write([op], `${scene.history.writes.length}`);
+      scene.acknowledged(node, entry, { ops: [op] });
+      return entry;
+    };
+    await us.receive(await write(eu, increment));
+    await write(eu, reset);
+    for (const op of concurrent) await eu.receive(await write(us, op));
+    return [null, 0, 4, 8].filter((shown) => {
+      const violations = new Violations();
+      checkValues([finalOf(eu, { explained1: { shown } })], scene.history, scene.ledger, violations);
+      return violations.count === 0;
+    });
+  }
+
+  it("is 0", async () => {
+    expect(await accepted(DEPENDENT, [])).toEqual([0]);
+  });
+
+  it("is absent after a concurrent delete", async () => {
+    expect(await accepted(DEPENDENT, [removeAll])).toEqual([null]);
+  });
+
+  it("is 0 after a concurrent delete at an earlier feature level", async () => {
+    expect(await accepted(DEPENDENT - 1, [removeAll])).toEqual([0]);
+  });
+
+  it("is the increment that follows a concurrent delete", async () => {
+    expect(await accepted(DEPENDENT, [removeAll, increment])).toEqual([4]);
   });
 });
 

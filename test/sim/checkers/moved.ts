@@ -9,7 +9,7 @@ import type { Written } from "./disk-state.ts";
 import { updateOf } from "./documents.ts";
 import type { FinalNode } from "./final.ts";
 import { type History, keyId, type Seen, type Violations, type WriteAttempt } from "./history.ts";
-import { collects, levelOf } from "./naive.ts";
+import { collects, dependentResetsOf, levelOf } from "./naive.ts";
 import { checkShown, exactAmong, sawBy } from "./values.ts";
 
 /** The time for which a bucket lives in one home. */
@@ -111,7 +111,11 @@ export class Moved {
         return null;
       // A run's sums begin anew in each stay.
       const actor = `${stay}-${write.entry.actor}` as ActorId;
-      const removal = { isExact: exact.has(write), namesCounts: attempt.context?.namesCounts };
+      const removal = {
+        isExact: exact.has(write),
+        namesCounts: attempt.context?.namesCounts,
+        dependentResets: dependentResetsOf(write),
+      };
       twin.record({ id, actor, key: "", ops: attempt.ops, here, saw, featureLevel: levelOf(write), ...removal });
     }
     return twin.show("", new Set(ids.values()));
