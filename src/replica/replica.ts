@@ -376,7 +376,7 @@ export class Replica implements ReplicaApi {
     const options = { store, partitions: this.#partitions, owners: this.owners, clock: env.clock, ends: this.ends };
     const isWanted = (key: RowKey): boolean =>
       this.owners.isListed(key) && wants(key) && (withMarks || !isMarkKey(key.key));
-    return new ChangedKeys(options, isWanted, seen, more);
+    return new ChangedKeys({ ...options, events: this.#eventBus }, isWanted, seen, more);
   }
 
   seenAtDots(dots: number): Promise<PartitionSeen[] | null> {

@@ -12,6 +12,7 @@ it("a reader is told nothing of a log that was cut while it was read: it begins 
     owners: { others: [] },
     clock: { monotonicMs: () => 0 },
     ends: { nowMs: () => 0, between: async function* () {} },
+    events: { awaitingPurge: () => [] },
     // A copy of the partition takes the place of what the log still had when somebody asked for it.
     store: {
       readLogOf: async () => {
@@ -36,6 +37,7 @@ it("a reader that resumes during a snapshot transfer begins anew, because the lo
     owners: { others: [] },
     clock: { monotonicMs: () => 0 },
     ends: { nowMs: () => 0, between: async function* () {} },
+    events: { awaitingPurge: () => [] },
     store: { readLogOf: async () => [] },
   };
   const changes = new ChangedKeys(options, () => true, [{ partition: 0, vector: state.vector.copy() }]);

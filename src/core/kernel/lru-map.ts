@@ -84,6 +84,11 @@ export class LruMap<K, V> {
     return this.#entries.has(key);
   }
 
+  /** Doesn't count as a use of the values. */
+  *values(): Generator<V, void> {
+    for (const { value } of this.#entries.values()) yield value;
+  }
+
   set(key: K, value: V, weight: number): void {
     if (weight > this.#maxWeight) {
       this.delete(key);

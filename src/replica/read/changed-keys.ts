@@ -1,12 +1,13 @@
 import { decodeEntry, stateOfLeaf, VersionVector } from "../../../crdt/index.ts";
 import type { Env } from "../../runtime/env/env.ts";
 import type { RowKey, Store } from "../../storage/store.ts";
-import type { ExpiredKeys } from "../expiry/expired-keys.ts";
+import { type ExpiredKeys, LATE_MS } from "../expiry/expired-keys.ts";
 import { type ExpiryWindow, joined, ReaderWatermarks } from "../expiry/reader-watermarks.ts";
 import type { Partition } from "../rows/partitions.ts";
 import { rowId } from "../rows/row-ids.ts";
 import type { PartitionSeen } from "../types/records.ts";
 import type { ReplicaSet } from "../types/replica-set.ts";
+import type { EventBus } from "./event-bus.ts";
 
 // The change feed of one reader. It coalesces changes by key, so a slow reader needs bounded memory. A feed may resume
 // here after a node that was ahead served it, so it also tracks the writes that the reader has seen and this node is
@@ -15,6 +16,7 @@ import type { ReplicaSet } from "../types/replica-set.ts";
 export interface ChangesOptions extends UnreplicatedReadsOptions {
   readonly store: Pick<Store, "readLogOf">;
   readonly ends: Pick<ExpiredKeys, "between" | "nowMs">;
+  readonly events: Pick<EventBus, "awaitingPurge">;
 }
 
 /** How far changes and expiries have been reported to a reader. */
@@ -184,6 +186,9 @@ export class ChangedKeys {
     const now = this.#options.partitions.map(({ state }) => state.vector.copy());
     const areExpiriesKnown = waiting !== null && !this.wasClockSet();
     const due = this.#expiries.advance();
+    // A purge that is published after `now` may remove its record from the expiry index before the index is read. The
+    // reader isn't notified of that commit either, so these keys must be listed in the same turn as `now`.
+    const unpurged = areExpiriesKnown ? [] : this.#options.events.awaitingPurge(due.endsMs - LATE_MS);
     this.#waiting = new Map();
     const changed = waiting ?? (await this.#fromLog(now));
     if (waiting === null && !this.#isInLog()) {
@@ -192,6 +197,7 @@ export class ChangedKeys {
     }
     // A clock that was ahead, here or at the reader's previous node, may have reported live records as expired.
     if (!areExpiriesKnown) await this.#addExpired(changed, due);
+    this.#addWanted(changed, unpurged);
     // Advance only to this node's vectors, not to what the reader saw elsewhere. These records are reported without
     // those writes, so they must be reported again by a node that has them.
     this.#reported = now;
@@ -199,8 +205,11 @@ export class ChangedKeys {
   }
 
   async #addExpired(changed: Map<string, RowKey>, { endsMs, latestMs }: ExpiryWindow): Promise<void> {
-    for await (const keys of this.#options.ends.between(endsMs, latestMs))
-      for (const key of keys) if (this.#wants(key)) changed.set(rowId(key), key);
+    for await (const keys of this.#options.ends.between(endsMs, latestMs)) this.#addWanted(changed, keys);
+  }
+
+  #addWanted(changed: Map<string, RowKey>, keys: readonly RowKey[]): void {
+    for (const key of keys) if (this.#wants(key)) changed.set(rowId(key), key);
   }
 
   async #fromLog(now: readonly VersionVector[]): Promise<Map<string, RowKey>> {

@@ -27,8 +27,8 @@ export type ReplicaEvent =
       readonly row: Row;
       /** True if a deletion removed some edits of the document, and left others that it had not seen. */
       readonly isThinned: boolean;
-      /** The commit only purges expired values. Listeners got the expiry event earlier, and the visible record is
-       *  unchanged. */
+      /** The commit only purges expired values, and the visible record is unchanged. The expiry event came earlier. A
+       *  listener that missed that event finds the record with `awaitingPurge`. */
       readonly isKnown?: boolean;
     }
   /** Edits of a document. Listeners get them before the commit of the document's row. `isCarried`: this node has taken
@@ -60,7 +60,7 @@ export class EventBus {
   /** The listeners that also get events for device marks. */
   readonly #ofMarks = new Set<(event: ReplicaEvent) => void>();
   readonly #clock: Pick<Env["clock"], "monotonicMs">;
-  readonly #expired = new LruMap<string, true>(EXPIRED_MAX);
+  readonly #expired = new LruMap<string, { readonly key: RowKey; readonly reportedMs: number }>(EXPIRED_MAX);
   /** The clock for reads minus the monotonic time, as of the last check. */
   #offsetMs = 0;
 
@@ -117,8 +117,9 @@ export class EventBus {
    *  expired. */
   expired(key: RowKey, partition: number, row: Row): void {
     this.#forgetIfClockJumped();
-    if ((firstEndOf(row) ?? Number.POSITIVE_INFINITY) <= this.#expiryFilter().nowMs())
-      this.#expired.set(rowId(key), true, 1);
+    const reportedMs = this.#expiryFilter().nowMs();
+    if ((firstEndOf(row) ?? Number.POSITIVE_INFINITY) <= reportedMs)
+      this.#expired.set(rowId(key), { key, reportedMs }, 1);
     this.emit({
       kind: "committed",
       key,
@@ -129,6 +130,11 @@ export class EventBus {
     });
   }
 
+  /** The records whose expiry was reported since this time (wall ms), and whose purge will be marked `isKnown`. */
+  awaitingPurge(sinceMs: number): RowKey[] {
+    return [...this.#expired.values()].filter(({ reportedMs }) => reportedMs >= sinceMs).map(({ key }) => key);
+  }
+
   /** If the clock was set back, some of these records are visible again, so their expiry must be reported again. */
   #forgetIfClockJumped(): void {
     const offsetMs = this.#expiryFilter().nowMs() - this.#clock.monotonicMs();
@@ -136,14 +142,16 @@ export class EventBus {
     this.#offsetMs = offsetMs;
   }
 
-  /** Does this commit only purge expired values? */
+  /** Does this commit only purge values whose expiry was reported? */
   #isExpiryPurge({ id, before, row }: WorkingRow): boolean {
     if (this.#expired.size === 0) return false;
     this.#forgetIfClockJumped();
-    if (!this.#expired.has(id)) return false;
+    const expiry = this.#expired.get(id);
+    if (!expiry) return false;
     this.#expired.delete(id);
     const expiryFilter = this.#expiryFilter();
-    const { cells } = expiryFilter.show(before).row;
+    // Compare with the record as it was reported: more of its values may have expired since.
+    const { cells } = expiryFilter.show(before, expiry.reportedMs).row;
     const left = expiryFilter.show(row).row.cells;
     return cells.size === left.size && [...cells.keys()].every((cell) => left.has(cell));
   }

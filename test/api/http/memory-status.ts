@@ -103,5 +103,6 @@ export function seenDots(row: Row, seen: ClientWrite["seen"]): "blind" | WriteRe
 export function unlogged(states: readonly PartitionState[], owners: ReplicaSet, test: TestEnv): ChangesOptions {
   const partitions = states.map((state) => ({ state, shown: new Map(), stable: null }));
   const ends = { nowMs: () => test.nowMs, async *between() {} };
-  return { store: { readLogOf: async () => [] }, partitions, owners, clock: test.env.clock, ends };
+  const events = { awaitingPurge: () => [] };
+  return { store: { readLogOf: async () => [] }, partitions, owners, clock: test.env.clock, ends, events };
 }
