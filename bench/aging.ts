@@ -1,5 +1,4 @@
-import { readFileSync, rmSync, statSync } from "node:fs";
-import { join } from "node:path";
+import { readFileSync, rmSync } from "node:fs";
 import { packActors, packVectors } from "../crdt/index.ts";
 import { makeActorId, parseNodeId } from "../src/core/kernel/ids.ts";
 import { LAYOUT } from "../src/replica/replica.ts";
@@ -11,6 +10,7 @@ import { answers, cpuSecondsOf, sleep, until } from "./member.ts";
 import { type BenchNode, importStored, sumOf, withNodes } from "./nodes.ts";
 import { openLoop } from "./open-loop.ts";
 import { planOf, progress, UsageError } from "./plan.ts";
+import { usedBytesOf } from "./starling.ts";
 
 // Question: does a cluster whose nodes have restarted for years cost more than a new one with the same records?
 // Peer: the same nodes before their disks are made old. A past run leaves only its entries in the vectors and floors, once its values
@@ -74,9 +74,9 @@ async function measure(nodes: readonly BenchNode[], runs: number): Promise<Costs
   step("stopping the nodes");
   await untilLogsAreCut(nodes);
   await Promise.all(nodes.map((node) => node.stop()));
-  const bytesBefore = statSync(join(first.dataDir, "data.db")).size;
+  const bytesBefore = await usedBytesOf(first);
   if (runs > 0) for (const node of nodes) await addPastRuns(node, runs);
-  const diskBytes = statSync(join(first.dataDir, "data.db")).size - bytesBefore;
+  const diskBytes = (await usedBytesOf(first)) - bytesBefore;
   step("starts");
   settings = [];
   await Promise.all(nodes.map(start));

@@ -87,16 +87,22 @@ export async function putNewKeys({ url }: Pick<BenchNode, "url">, count: number)
 /** Stops the node, and deletes from its file what the node would delete within two days: the log, and the receipts of requests. */
 async function storedBytes(node: BenchNode): Promise<{ firstDay: number; later: number }> {
   await node.stop();
-  const file = await Database.open(join(node.dataDir, "data.db"), "write");
-  const usedBytes = async (): Promise<number> => {
-    const sql = `SELECT (page_count - freelist_count) * page_size AS bytes
-      FROM pragma_page_count, pragma_freelist_count, pragma_page_size`;
-    return (await file.one<{ bytes: number }>(sql)).bytes;
-  };
+  const firstDay = await usedBytesOf(node);
+  await withDataFile(node, (file) => file.exec(`DELETE FROM log; DELETE FROM rows WHERE bucket <> '${BUCKET}'`));
+  return { firstDay, later: await usedBytesOf(node) };
+}
+
+/** The bytes that a stopped node uses in its file. The size of the file also counts free pages, which new data fills first. */
+export async function usedBytesOf(node: BenchNode): Promise<number> {
+  const sql = `SELECT (page_count - freelist_count) * page_size AS bytes
+    FROM pragma_page_count, pragma_freelist_count, pragma_page_size`;
+  return (await withDataFile(node, (file) => file.one<{ bytes: number }>(sql))).bytes;
+}
+
+async function withDataFile<T>({ dataDir }: BenchNode, use: (file: Database) => Promise<T>): Promise<T> {
+  const file = await Database.open(join(dataDir, "data.db"), "write");
   try {
-    const firstDay = await usedBytes();
-    await file.exec(`DELETE FROM log; DELETE FROM rows WHERE bucket <> '${BUCKET}'`);
-    return { firstDay, later: await usedBytes() };
+    return await use(file);
   } finally {
     await file.close();
   }
