@@ -155,6 +155,25 @@ it("a node that starts again while it comes heals its copy before the last other
     expect([holdersNow(c, shard).holds, await get(c, spare, "k")]).toEqual([[spare], "sound"]);
   }));
 
+it("a joining node with a damaged row hands over the writes that the holder has lost, and is then repaired", () =>
+  withCopies(1, async ({ c, shard, holds: [holder = ""], others }) => {
+    const joining = present(others.at(-1), "two nodes hold nothing");
+    await put(c, holder, "k", "old");
+    const before = imageAt(c, holder);
+    await put(c, holder, "k", "new");
+    await takeSteps(c, { step: "come", shard: shard.number, node: joining, instead: null });
+    await c.until(() => c.image(joining, FOLDER)?.log.length === 2, 20_000, "both writes are copied");
+    c.crash(joining);
+    c.restoreImage(joining, damageRow(imageAt(c, joining), "b", "k", "flip"), FOLDER);
+    expect(holdersNow(c, shard).change).toMatchObject({ kind: "coming" });
+    c.crash(holder);
+    c.restoreImage(holder, before, FOLDER);
+    await startOne(c, holder);
+    await startOne(c, joining);
+    await c.until(() => holdersNow(c, shard).holds.includes(joining), 60_000, "the node has joined");
+    expect([await get(c, joining, "k"), await get(c, holder, "k")]).toEqual(["new", "new"]);
+  }));
+
 it("a node sells its share from before its start only when others have confirmed that it is the only holder", () =>
   withCopies(1, async ({ c, shard, holds: [first = ""], others: [second = ""] }) => {
     const take = async (by: number): Promise<string> => said(await ops(c, first, "stock", [{ op: "take", by }]));

@@ -50,7 +50,11 @@ export class Handoff {
     if (!replica.readiness.isCaughtUpWithMost()) return waits("copying from more than half of the holders");
     // A shard has no holder only if an operator has given up its data, by a forced removal or a restore without it.
     if (replica.owners.others.length > 0 && !others.isAnyReady) return waits("no holder is ready to be copied from");
-    if (!this.#isIntact()) return waits("checking and repairing the data that it copied earlier");
+    if (!this.#isIntact()) {
+      // Only a holder that has all of this node's writes can repair it. A holder may have lost some, and doesn't pull from a joining node.
+      others.handOver(replica.written());
+      return waits("checking and repairing the data that it copied earlier");
+    }
     if (!chunks.isCaughtUp()) return waits(chunks.figures()?.trouble ?? "copying the files of objects");
     return (await this.held.markComplete()) ? { kind: "done", since } : waits("the disk is full");
   }

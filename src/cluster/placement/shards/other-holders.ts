@@ -88,11 +88,18 @@ export class OtherHolders {
   /** Whether every other holder has all writes up to this position. If that isn't known yet, starts sending them the
    *  missing writes. */
   haveAll(position: Position): boolean {
-    const { owners, durability } = this.#replica;
+    const { owners } = this.#replica;
     if (owners.others.length === 0) return position.every(({ size }) => size === 0);
     if (this.#handedTo?.position === position && this.#handedTo.owners === owners.all) return true;
-    if (this.#isHandingOver) return false;
+    this.handOver(position);
+    return false;
+  }
+
+  /** Starts sending the other holders the writes up to this position that they are missing. */
+  handOver(position: Position): void {
+    if (this.#isHandingOver) return;
     this.#isHandingOver = true;
+    const { owners, durability } = this.#replica;
     const attempt = { position, owners: owners.all };
     const seen = position.flatMap((vector, partition) => (vector.size > 0 ? [{ partition, vector }] : []));
     void durability
@@ -103,6 +110,5 @@ export class OtherHolders {
         this.needSnapshot = !isMet && durability.mustServeSnapshot();
         if (isMet) this.#handedTo = attempt;
       });
-    return false;
   }
 }
