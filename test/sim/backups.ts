@@ -8,6 +8,7 @@ import { toBase64 } from "../../src/core/kernel/bytes.ts";
 import { makeAead } from "../../src/runtime/env/real/aead.ts";
 import { memoryArchives } from "./archives.ts";
 import type { Asker } from "./asker.ts";
+import type { Written } from "./checkers/disk-state.ts";
 import { type KeyId, keyId, type Violations } from "./checkers/history.ts";
 import type { Ledger } from "./checkers/ledger.ts";
 import { liveCells } from "./checkers/naive.ts";
@@ -55,14 +56,15 @@ export class Archivist implements Customer {
 
   async check(violations: Violations): Promise<void> {
     const { cluster, rng, nodes, replicas } = this.#asker;
+    const requestedMs = cluster.kernel.nowMs;
     const why = await this.#backUp(pick(nodes, rng));
     if (why !== null) violations.add("backups are made", why);
     const archive = archiveOf(cluster);
     for (const { shard, isShard, ledger } of replicas.all)
-      await this.#checkArchive(isShard ? archive.ofShard(shard) : archive, ledger, violations);
+      await this.#checkArchive(isShard ? archive.ofShard(shard) : archive, ledger, requestedMs, violations);
   }
 
-  async #checkArchive(archive: Archive, ledger: Ledger, violations: Violations): Promise<void> {
+  async #checkArchive(archive: Archive, ledger: Ledger, requestedMs: number, violations: Violations): Promise<void> {
     const { rng } = this.#asker;
     const manifests = await archive.manifests();
     // A node whose clock is behind puts its changes before the backup that they follow.
@@ -75,7 +77,7 @@ export class Archivist implements Customer {
     const all = reachedBy(manifests);
     for (const atMs of new Set([...moments, Number.POSITIVE_INFINITY])) {
       const chain = chainAt(manifests, atMs);
-      if (chain) compare(await recordsIn(archive, chain, atMs), ledger, { chain, atMs, all }, violations);
+      if (chain) compare(await recordsIn(archive, chain, atMs), ledger, { chain, atMs, all, requestedMs }, violations);
       else if (atMs >= last.atMs) violations.add("backups are whole", `the last backup, ${last.name}, has a gap`);
     }
   }
@@ -158,25 +160,39 @@ class Dots extends Map<KeyId, Set<DotKey>> {
   }
 }
 
+interface Moment {
+  readonly chain: Chain;
+  readonly atMs: number;
+  /** By partition: the entries that are in any backup. */
+  readonly all: readonly VersionVector[];
+  /** When the final backup was requested, by the simulator's clock. */
+  readonly requestedMs: number;
+}
+
 /** What the rows include counts whatever its time: clocks of nodes differ. Who names no time gets all that is in any backup. */
 function compare(
   found: ReadonlyMap<KeyId, ReadonlySet<DotKey>>,
   ledger: Ledger,
-  { chain, atMs, all }: { readonly chain: Chain; readonly atMs: number; readonly all: readonly VersionVector[] },
+  { chain, atMs, all, requestedMs }: Moment,
   violations: Violations,
 ): void {
   const isAll = atMs === Number.POSITIVE_INFINITY;
   const covered = isAll ? all : chain.rowsAt;
+  // Garbage collection keeps writing during and after the final backup, and a slow clock gives such an entry a time before that backup.
+  const isExpected = (write: Written): boolean => write.atMs <= requestedMs || isIn(all, write);
   for (const [id, writes] of ledger.byKey) {
     // Of what no disk has any more, a backup may have a part.
     if (writes.some(({ lost }) => lost)) continue;
-    const then = writes.filter(
-      ({ entry, partition }) =>
-        (!isAll && entry.stamp.hlc.ms <= atMs) || (covered[partition]?.seq(entry.actor) ?? 0) >= lastSeq(entry),
-    );
+    const then = writes
+      .filter(isExpected)
+      .filter((write) => (!isAll && write.entry.stamp.hlc.ms <= atMs) || isIn(covered, write));
     const wanted = [...liveCells(then).keys()].sort();
     const shown = [...(found.get(id) ?? [])].sort();
     if (String(wanted) !== String(shown))
       violations.add("backups have the data of then", `${id} as of ${atMs} has ${shown}, and had ${wanted}`);
   }
+}
+
+function isIn(vectors: readonly VersionVector[], { entry, partition }: Written): boolean {
+  return (vectors[partition]?.seq(entry.actor) ?? 0) >= lastSeq(entry);
 }

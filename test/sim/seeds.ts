@@ -10,6 +10,7 @@ const REGRESSION_SEEDS: readonly number[] = [
   239_103, // a request had a receipt under each of two days, and the incomplete one was used
   532_532, // the final check didn't wait until a table had noticed a corrected clock
   609_744, // a tombstone was collected while a holder that was given up still continued a sum
+  610_349, // the check of backups expected an entry that a node with a slow clock wrote after the final backup
   627_223, // the final check didn't wait for an entry of garbage collection
   627_250, // a snapshot left out a receipt whose log entry had been cut
   710_088, // garbage collection wrote an entry while the final check was reading
