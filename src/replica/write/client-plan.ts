@@ -80,12 +80,19 @@ function sharedWith(
   { ops, idempotencyKey, hasOwnValues = false }: ClientWrite,
 ): PlannedWrite {
   const { owners, sha256 } = batch.context;
-  if (!hasFeature(owners, "duplicates")) return { plan };
+  if (!hasFeature(owners, "duplicates") && !changesShareWithId(plan)) return { plan };
   const alike = alikeOf(row, plan.adds, ops, !hasOwnValues);
   const needsDigest = hasOwnValues && idempotencyKey && hasFeature(owners, "valueDigests");
   const digest = needsDigest && digestOfValues(sha256, idempotencyKey, plan.adds);
   if (digest) return { plan, alike: { ...alike, digest } };
   return { plan: alike.shared ? { ...plan, adds: withWaiting(plan.adds, alike.shared) } : plan, alike };
+}
+
+/** A node that has no agreed state yet, such as an emptied one, plans at level 1. But a share has an id only if the
+ *  cluster has the feature `valueIds`, which came after `duplicates`. Without `alike`, only this node's receipt would
+ *  say how to undo a duplicate, and the request would count twice if this node lost its disk. */
+function changesShareWithId({ adds }: Plan): boolean {
+  return adds.some(({ content }) => content.kind === "share" && content.id !== undefined);
 }
 
 function planOf(

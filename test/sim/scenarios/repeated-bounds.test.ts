@@ -151,6 +151,23 @@ it.each([
   });
 });
 
+it("a delivery counts once if a node accepts its retry before it knows the feature level, and then loses its disk", async () => {
+  const cluster = await duringCut(async (c) => {
+    // An emptied node can receive the counter before the agreed state.
+    c.member("us").running?.replica.owners.agree(null);
+    for (const node of ["eu", "us"])
+      expect((await ops(c, node, "tickets", [{ op: "increment", by: 5 }], "", named)).status).toBe(200);
+    await c.kernel.sleep(1_000);
+    expect(await get(c, "ap", "tickets")).toBe(5);
+    c.crash("us");
+    c.wipe("us");
+    await startOne(c, "us");
+  });
+  await cluster.kernel.run(async () => {
+    expect(await everywhere(cluster, "tickets")).toEqual([5, 5, 5]);
+  });
+});
+
 it("a sale that was opened by a named request is sold from at once, at any node", async () => {
   const cluster = new SimCluster({ seed: 21 });
   await cluster.kernel.run(async () => {
