@@ -20,6 +20,30 @@ export function lostWithShares(
   return Number(sum);
 }
 
+/** The writes that no disk has, but whose amounts a disk still has in a later state of the same share. A share is written as a whole, and
+ *  a node's next run continues it, so that run's entry can outlive the earlier ones. Their receipts are lost, so each counts by itself.
+ *  @param written all writes to the counter @param kept those that disks still have */
+export function carriedByShares<T extends Pick<Written, "cells" | "removes">>(
+  written: readonly T[],
+  kept: readonly T[],
+): T[] {
+  const writers = new Map(written.flatMap((write) => [...write.cells.keys()].map((dot) => [dot, write] as const)));
+  const included = new Set(kept);
+  for (const { cells, removes } of included) {
+    const names = new Set([...cells.values()].flatMap((cell) => shareNameOf(cell) ?? []));
+    for (const dot of removes) {
+      const earlier = writers.get(dot);
+      const name = shareNameOf(earlier?.cells.get(dot));
+      if (earlier && name && names.has(name)) included.add(earlier);
+    }
+  }
+  return [...included].filter((write) => !kept.includes(write));
+}
+
+function shareNameOf(cell: Cell | undefined): DotKey | null {
+  return cell?.content.kind === "share" ? dotKey(cell.content.name ?? cell.dot) : null;
+}
+
 /** Each share in the latest state that these writes have of it. */
 function latestOf(writes: Iterable<Pick<Written, "cells">>): ReadonlyMap<DotKey, Share> {
   const shares = new Map<DotKey, Share>();

@@ -3,7 +3,7 @@ import type { DiskState, Written } from "./disk-state.ts";
 import { isCovered } from "./disk-state.ts";
 import type { KeyId, Violations } from "./history.ts";
 import type { Ledger } from "./ledger.ts";
-import { lostWithShares } from "./lost-shares.ts";
+import { carriedByShares, lostWithShares } from "./lost-shares.ts";
 import { sameSet } from "./naive.ts";
 import { type Copy, type NamedRequest, NamedTwin } from "./named.ts";
 
@@ -105,7 +105,9 @@ function sumOf(id: KeyId, { twin, copies }: Taken, node: string, ledger: Ledger)
   const { vectors } = diskBehind(node, ledger);
   const written = ledger.byKey.get(id) ?? [];
   const kept = written.filter((write) => isCovered(vectors, write));
-  return twin.sum(keptOf(copies, node, ledger)) + lostWithShares(written, kept);
+  const carried = carriedByShares(written, kept).flatMap((write) => copies.get(write) ?? []);
+  const carriedSum = carried.reduce((sum, copy) => sum + twin.sum([copy]), 0);
+  return twin.sum(keptOf(copies, node, ledger)) + carriedSum + lostWithShares(written, kept);
 }
 
 /** What was acknowledged, and had something to write, is in some log. */
