@@ -5,6 +5,7 @@ import {
   type Dot,
   dotKey,
   type ExactWrite,
+  hasId,
   hasKind,
   idOf,
   idOfBytes,
@@ -74,20 +75,21 @@ function planWithNames<T extends Plan>(input: ExactInput, given: Ops, byDots: Se
 }
 
 /** If the bucket has moved away and back since a context was made, the context's values have new dots, and still have
- *  their ids. */
+ *  their ids. The same holds if the context was made after the moves, and this node was rolled back to before them. */
 function withMovedValues({ seen: context }: ClientWrite, { cells }: Row, seen: Seen): Seen {
   if (seen === "blind" || context === "blind" || !("ids" in context && context.ids)) return seen;
   const gone = seen.filter((dot) => !cells.has(dotKey(dot)));
   if (gone.length === 0) return seen;
   const ids = new Set<unknown>([...gone.map(idOfDot), ...context.ids]);
-  const moved = [...cells.values()].filter((cell) => mayHaveMoved(cell) && ids.has(idOf(cell)));
+  // A value that is still under its first dot can match only an id that the context lists.
+  const mayMatch = context.ids.length > 0 ? hasId : storesId;
+  // Below feature level 5, a value that a policy had merged got the id of one of its parts.
+  const moved = [...cells.values()].filter((cell) => mayMatch(cell) && !isSettled(cell) && ids.has(idOf(cell)));
   return [...seen, ...moved.map(({ dot }) => dot)];
 }
 
-/** Leaves out the values that a policy has written. Below feature level 5, a merged value got the id of one of its
- *  parts. */
-function mayHaveMoved(cell: Cell): boolean {
-  return ("id" in cell.content || "origin" in cell.content) && !isSettled(cell);
+function storesId({ content }: Cell): boolean {
+  return "id" in content || "origin" in content;
 }
 
 /** False for nearly all writes, and fast for those. */

@@ -1,5 +1,6 @@
 import { describe, expect, it } from "vitest";
 import { ABSENT_MAX, isTombstone, LASTING_MS, onceOf, TOMBSTONES_MAX } from "../../../crdt/index.ts";
+import { startOne } from "../../cluster/control-plane/clusters.ts";
 import { clientAt, numbered } from "../../cluster/placement/records-kit.ts";
 import type { SimCluster } from "../../sim/cluster.ts";
 import { newestState, setHome, settled } from "../../sim/homes.ts";
@@ -231,6 +232,33 @@ describe("a context", () => {
       await scene.shows("page", { tags: ["new"], bottles: 1 });
     }),
   );
+
+  it("from after a move there and back replaces what it saw at a node that was rolled back to before the moves", () =>
+    inScene(async (scene, c) => {
+      await scene.must("eu1", "PUT /v1/kv/b/note", '"first"');
+      await scene.write("eu1", "page", [
+        field("title", assign("a")),
+        tags("add", "old"),
+        field("on", { op: "enable" }),
+      ]);
+      await scene.replicate();
+      const { data } = c.wholeImage("us1");
+      await scene.move();
+      await moved(c, "eu1", "everywhere");
+      await scene.replicate();
+      const [ofNote, ofPage] = await Promise.all(["note", "page"].map((key) => scene.context("eu1", key)));
+      c.crash("us1");
+      c.restoreImage("us1", data);
+      c.cutRegion("us");
+      await startOne(c, "us1");
+      await scene.write("us1", "page", [tags("add", "new")]);
+      await scene.must("us1", "PUT /v1/kv/b/note", '"second"', ofNote);
+      await scene.delete("us1", "page", ofPage);
+      expect(["note", "page"].map((key) => onceOf(scene.row("us1", key)).cells.size)).toEqual([1, 1]);
+      await scene.heal();
+      await scene.shows("note", "second");
+      await scene.shows("page", { tags: ["new"] });
+    }));
 
   it("whose names don't fit works in its home, and is refused after a move", () =>
     inScene(async (scene, c) => {
