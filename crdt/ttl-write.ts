@@ -189,7 +189,7 @@ function replacedChanges(changes: readonly TtlChange[], draft: Draft, { changed 
 
 /** The changes that apply to no value any more, and for which no operation can still arrive. */
 function idleChanges(
-  { values }: Life,
+  { values, expiries }: Life,
   changes: readonly TtlChange[],
   stays: (value: Cell) => boolean,
   { nowMs, sure }: LifeWish,
@@ -200,7 +200,7 @@ function idleChanges(
   // A running change also applies to what this write adds in place of a value.
   const isRunning = (change: TtlChange): boolean => endOfChange(change) > nowMs;
   const idle = past
-    .filter((change) => !all.some((value) => appliesTo(change, value) && (isRunning(change) || stays(value))))
+    .filter((change) => !all.some((value) => appliesTo(change, value, expiries) && (isRunning(change) || stays(value))))
     .sort((a, b) => neededUntilMs(a) - neededUntilMs(b));
   if (idle.length === 0) return [];
   const removableMs = sure?.().removableMs ?? nowMs;

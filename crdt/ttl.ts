@@ -39,6 +39,7 @@ import { isTtlChange, lastEndOf, lateEndOf, type TtlChange, ValueExpiries } from
 //
 // lifetime.ts stores rule 1, value-expiries.ts applies rule 2, and ttl-write.ts plans rules 1 and 3. Earlier feature
 // levels stored expiry cells that cover dots (legacy/dot-expiry.ts). Such a cell counts as its values' stored expiry.
+// It may also be an extension of the TTL, so rule 2's second case doesn't shorten it.
 
 /** What is known of the expiry of a row's values. */
 export interface Life extends DotLife {
@@ -100,9 +101,10 @@ function inOrder(times: readonly number[]): number[] {
 }
 
 /** True if the change applies to this value in one of the value's lifetimes. */
-export function appliesTo(change: TtlChange, value: Cell): boolean {
+export function appliesTo(change: TtlChange, value: Cell, expiries: ValueExpiries): boolean {
   const { lifetimes, writtenBeforeMs } = change.content.scope;
   const writtenMs = writtenMsOf(value);
+  if (writtenMs >= writtenBeforeMs && expiries.endByDots(value) !== undefined) return false;
   return storedLifetimesOf(value).some(
     ({ id, endMs }) => lifetimes.includes(id) && (writtenMs < writtenBeforeMs || lateEndOf(change, writtenMs) < endMs),
   );
@@ -120,7 +122,7 @@ export function endsOf(row: Row): readonly number[] {
   const life = expiresByLifetime(row) ? lifeOf(row) : null;
   if (!life) return endsByDots(row);
   const values = life.changes.length > 0 ? [...life.values.cells.values()] : [];
-  const idle = life.changes.filter((change) => !values.some((value) => appliesTo(change, value)));
+  const idle = life.changes.filter((change) => !values.some((value) => appliesTo(change, value, life.expiries)));
   return inOrder([...life.phases.map(({ untilMs }) => untilMs), ...idle.map(neededUntilMs)]).filter(Number.isFinite);
 }
 

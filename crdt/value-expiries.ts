@@ -70,14 +70,21 @@ export class ValueExpiries {
     return changes ? Math.max(...changes.map((change) => lateEndOf(change, writtenMs))) : NEVER;
   }
 
+  /** The expiry that a cell of an earlier feature level gives to this value. That cell is no older than the value, so a
+   *  change that had ended before the value was written doesn't shorten it. */
+  endByDots(value: Cell): number | undefined {
+    const endMs = value.stamp.expiries ? undefined : this.#byDots?.(value.dot);
+    return endMs === NEVER ? undefined : endMs;
+  }
+
   /** The lifetimes of a value, each with the value's current expiry in that lifetime. */
   lifetimesOf(value: Cell): Lifetime[] {
     const common = this.#ofDuplicates.size > 0 ? this.#ofDuplicates.get(dotKey(value.dot)) : undefined;
-    const byDots = value.stamp.expiries ? undefined : this.#byDots?.(value.dot);
+    const byDots = this.endByDots(value);
     const writtenMs = writtenMsOf(value);
     return storedLifetimesOf(value).map(({ id, endMs }) => ({
       id,
-      endMs: common ?? this.#changedEnd(id, writtenMs) ?? Math.min(byDots ?? endMs, this.#lateEnd(id, writtenMs)),
+      endMs: common ?? this.#changedEnd(id, writtenMs) ?? byDots ?? Math.min(endMs, this.#lateEnd(id, writtenMs)),
     }));
   }
 
@@ -87,6 +94,7 @@ export class ValueExpiries {
 
   /** True if the value's expiry is counted from its own write. A stamp with another time would change that expiry. */
   isLate(value: Cell): boolean {
+    if (this.endByDots(value) !== undefined) return false;
     const writtenMs = writtenMsOf(value);
     return storedLifetimesOf(value).some(
       ({ id, endMs }) => this.#changedEnd(id, writtenMs) === undefined && this.#lateEnd(id, writtenMs) < endMs,

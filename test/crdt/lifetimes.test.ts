@@ -81,7 +81,8 @@ class Node {
     const id = () => idOfDot({ actor, seq: first });
     const hlc = { ms: nowMs + this.aheadMs, counter: first };
     const bare = withSureTime({ hlc, author: "", suspect: false }, sureMs);
-    const incarnations = needsIncarnations(adds) ? incarnationsAfter(this.#shown(nowMs), id) : undefined;
+    const isNamed = this.level >= levelWith("valueIds") && needsIncarnations(adds);
+    const incarnations = isNamed ? incarnationsAfter(this.#shown(nowMs), id) : undefined;
     const stamp = withLifetimes(incarnations ? withIncarnations(bare, incarnations) : bare, adds, lifetimes, id);
     const entry = { actor, first, bucket: "b", key: "k", adds, removes, stamp };
     if (adds.length + removes.length > 0) this.replica.receive(decodeEntry(encodeEntry(entry)));
@@ -233,6 +234,27 @@ describe("a record whose expiry covers dots", () => {
     const [eu, us] = stored();
     sync(eu.write(10, [], { endMs: 30 }), us.write(10, add("b")));
     expect([eu.shows(29, 30), lifeOf(eu.row)?.byDots]).toEqual([["a b", null], null]);
+  });
+
+  /** A node that has lost its disk doesn't know the feature level, and extends a TTL after the end of a change. */
+  const extended = (): Node => {
+    const level = levelWith("expiry");
+    const eu = Object.assign(new Node("eu"), { level }).write(0, add("a"), { endMs: 60 });
+    const emptied = Object.assign(new Node("us"), { level });
+    eu.level = LEVEL_KNOWN;
+    emptied.write(40, add("b"), { endMs: 60 }).write(55, add("c"), { endMs: 200 });
+    sync(eu.write(10, [], { endMs: 30 }), emptied);
+    return eu;
+  };
+
+  it("keeps an expiry that was set after the end of a concurrent change", () => {
+    expect(extended().shows(56, 199, 200)).toEqual(["b c", "b c", null]);
+  });
+
+  it("doesn't keep that change from being removed", () => {
+    const eu = extended().write(56, [], { sure: () => ({ nowMs: 56, removableMs: 56 }) });
+    expect(lifeOf(eu.row)?.changes).toEqual([]);
+    expect(eu.write(57, add("d")).shows(199, 200)).toEqual(["b c d", null]);
   });
 });
 

@@ -12,8 +12,8 @@ export const ofTheTtls: readonly Mutant[] = [
     "writtenMs >= 0",
   ]),
   expiries("ttl-spares-later-writes", rule(/accepted after its end/), [
-    "Math.min(byDots ?? endMs, this.#lateEnd(id, writtenMs))",
-    "byDots ?? endMs",
+    "Math.min(endMs, this.#lateEnd(id, writtenMs))",
+    "endMs",
   ]),
   write("ttl-misses-values-from-the-future", rule(/stamps are later/), [
     "writtenMsOf(value) + 1",
