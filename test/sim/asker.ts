@@ -2,7 +2,7 @@ import type { Rng } from "../../src/core/kernel/rng.ts";
 import type { Ledger } from "./checkers/ledger.ts";
 import type { SimCluster } from "./cluster.ts";
 import { PROMISED } from "./customer.ts";
-import type { ClientResponse, PlainRequest } from "./http.ts";
+import type { ClientResponse, PlainRequest, RequestOptions } from "./http.ts";
 import type { Replicas, SimReplica } from "./replicas.ts";
 import { pick } from "./workload.ts";
 
@@ -75,7 +75,8 @@ export class Asker {
   }
 
   /** One request to one node; null where no answer came. */
-  async once(node: string, { method, path, body, headers }: Ask): Promise<Answer | null> {
+  async once(node: string, ask: Ask, hooks: Pick<RequestOptions, "onAnswered"> = {}): Promise<Answer | null> {
+    const { method, path, body, headers } = ask;
     const isBytes = body instanceof Uint8Array;
     const request: PlainRequest = {
       method,
@@ -84,7 +85,8 @@ export class Asker {
       ...(body !== undefined && { body: isBytes ? new Uint8Array(body) : JSON.stringify(body) }),
     };
     try {
-      const response: ClientResponse = await this.cluster.request(node, request, { timeoutMs: this.#timeoutMs });
+      const options = { ...hooks, timeoutMs: this.#timeoutMs };
+      const response: ClientResponse = await this.cluster.request(node, request, options);
       const text = await response.text();
       return { status: response.status, text, headers: response.headers, node };
     } catch {

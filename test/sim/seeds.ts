@@ -13,6 +13,7 @@ const REGRESSION_SEEDS: readonly number[] = [
   610_349, // the check of backups expected an entry that a node with a slow clock wrote after the final backup
   627_223, // the final check didn't wait for an entry of garbage collection
   627_250, // a snapshot left out a receipt whose log entry had been cut
+  630_475, // the check of documents judged a holder that had crashed after it sent its response
   710_088, // garbage collection wrote an entry while the final check was reading
   800_144, // an open, deleted document ignored a part that this node had written and that repair brought back
 ];

@@ -40,9 +40,13 @@ export class Texts implements Customer {
   async #read(node: string): Promise<void> {
     const isReady = (): boolean =>
       this.#asker.isInHome ? !this.#asker.behind(KEY).includes(node) : this.#asker.isReady(node);
-    const before = isReady();
-    const answer = await this.#asker.once(node, { method: "GET", path: PATH });
-    if (answer?.status !== 200 || before || isReady()) return;
+    let wasReady = isReady();
+    // Checked when the response leaves the node, which may have crashed by the time that the response arrives.
+    const onAnswered = (): void => {
+      wasReady ||= isReady();
+    };
+    const answer = await this.#asker.once(node, { method: "GET", path: PATH }, { onAnswered });
+    if (answer?.status !== 200 || wasReady) return;
     if ((answer.headers.get("starling-node") ?? node) === node)
       this.#old.push(`${node} showed a document before it had caught up, at ${this.#asker.cluster.kernel.nowMs}`);
   }
