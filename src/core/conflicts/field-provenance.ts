@@ -1,11 +1,11 @@
-import type { Add, Cell, Dot, RegisterContent, Row, Trace, VersionVector } from "../../../crdt/index.ts";
-import { compareDots, comparePaths, dotKey, MAX_DEPTH, samePath, startsWith } from "../../../crdt/index.ts";
+import type { Add, Cell, Dot, Row, Trace, VersionVector } from "../../../crdt/index.ts";
+import { compareDots, comparePaths, dotKey, idOf, MAX_DEPTH, samePath, startsWith } from "../../../crdt/index.ts";
 import { isWellFormed, utf8 } from "../kernel/bytes.ts";
 import { fnv1a } from "../kernel/hashing.ts";
 import { type ActorId, makeActorId, nodeOfActor, startOfActor } from "../kernel/ids.ts";
-import { isBeside, mergeJson } from "./json-merge.ts";
+import { isRelayed, mergeJson } from "./json-merge.ts";
 import { jsonOf, membersOf } from "./json-text.ts";
-import type { OfflineWrite } from "./offline-timestamps.ts";
+import type { OfflineWrite, Replaced } from "./offline-timestamps.ts";
 import { contentOf } from "./orderings.ts";
 
 // Field-level provenance: records which fields a write changes, for json-merge.ts. This "trace" is computed at write time, because only
@@ -52,19 +52,29 @@ export function withTraces(
   const removed = new Set(removes.map(dotKey));
   return adds.map((add) => {
     const { path, content } = add;
-    if (content.kind !== "register" || isRepeat(content)) return add;
+    if (content.kind !== "register" || isRelayed(content)) return add;
     const before = [...row.cells.values()].filter((cell) => samePath(cell.path, path) && isRegister(cell));
-    if (before.length === 0) return add;
-    const isAlone = before.every(({ dot }) => removed.has(dotKey(dot)));
-    const trace = isAlone ? traceOf(before, jsonOf(content)) : writer && traceWithSiblings(before, path, writer);
+    const replaced = writer?.replaced?.filter((value) => samePath(value.path, path)) ?? [];
+    if (before.length + replaced.length === 0) return add;
+    const sawTheseValues =
+      before.every(({ dot }) => removed.has(dotKey(dot))) &&
+      replaced.every(({ id }) => before.some((cell) => idOf(cell) === id));
+    const trace = sawTheseValues
+      ? traceOf(before, jsonOf(content))
+      : writer && traceOfDevice(before, path, writer, replaced);
     return trace ? { path, content: { ...content, trace } } : add;
   });
+}
+
+/** The writes that a writer knows if it has seen this value. */
+export function provenanceOf(cell: Cell): Step[] {
+  return stepsOf(allSteps(cell).slice(isRelayed(cell.content) ? 1 : 0), []);
 }
 
 /** The trace of a write that restores a removed value and changes nothing itself. A value is assumed to have seen all earlier writes of
  *  its own run, and that run may have written the value's siblings. So the steps are recorded under synthetic runs that no node has. */
 export function traceOfRepeat(cell: Cell): Trace {
-  const steps = allSteps(cell).slice(isBeside(cell) ? 1 : 0);
+  const steps = allSteps(cell).slice(isRelayed(cell.content) ? 1 : 0);
   // A value without a trace is assumed to have seen nothing, not even its own run.
   const own = contentOf(cell).trace ? "" : dotKey(cell.dot);
   const syntheticSteps = steps.map(({ dot: { actor, seq }, paths }) => ({
@@ -72,10 +82,6 @@ export function traceOfRepeat(cell: Cell): Trace {
     paths,
   }));
   return { own: [], before: stepsOf(syntheticSteps, []) };
-}
-
-function isRepeat({ origin, trace }: RegisterContent): boolean {
-  return origin !== undefined && trace?.own.length === 0;
 }
 
 function isRegister({ content }: Cell): boolean {
@@ -91,12 +97,17 @@ function traceOf(before: readonly Cell[], next: string | null): Trace | null {
   return bounded(own, stepsOf(before.flatMap(allSteps), own));
 }
 
-/** The trace of a device's value that has siblings. The value that the device saw may be gone, but the values that replaced it list the
- *  writes that led to it.
+/** The trace of a device's value, if this node has other values than the device saw. `replaced` says which writes led to the values that
+ *  the device saw. Below feature level 6 it is empty, and only the device's token can pick these writes from the traces of the values here.
  *
  *  A trace implies all earlier writes of each run that it lists, and this node's run may have written the siblings. So the device's changes
  *  are recorded under a synthetic run, as if the device were a node. */
-function traceWithSiblings(cells: readonly Cell[], path: Path, writer: Writer): Trace | null {
+function traceOfDevice(
+  cells: readonly Cell[],
+  path: Path,
+  writer: Writer,
+  replaced: readonly Replaced[],
+): Trace | null {
   const assigned = writer.assigned.get(JSON.stringify(path));
   if (!assigned) return null;
   const { device, dots, vector, next } = writer;
@@ -106,11 +117,14 @@ function traceWithSiblings(cells: readonly Cell[], path: Path, writer: Writer): 
   const isKnown = ({ dot, paths }: Step): boolean =>
     wasReceived(dot) || dot.actor === runOfDevice(dot.actor) || (paths.length > 0 && named.has(dotKey(dot)));
   const stepsIn = (cell: Cell): readonly Step[] =>
-    named.has(dotKey(cell.dot)) ? allSteps(cell).slice(isBeside(cell) ? 1 : 0) : allSteps(cell).filter(isKnown);
+    named.has(dotKey(cell.dot)) ? provenanceOf(cell) : allSteps(cell).filter(isKnown);
+  const hasReceived = (cell: Cell): boolean => vector.covers(cell.dot) || replaced.some(({ id }) => id === idOf(cell));
   // Until the device receives its own value back, that value hides all others from it. The device may have recreated the record after a
   // delete, and then it has seen nothing earlier.
-  const own = cells.filter(({ dot }) => named.has(dotKey(dot)) && !vector.covers(dot));
-  const known = assigned.changed ? (own.length > 0 ? own : cells).flatMap(stepsIn) : [];
+  const own = cells.filter((cell) => named.has(dotKey(cell.dot)) && !hasReceived(cell));
+  const seen =
+    own.length > 0 ? own.flatMap(stepsIn) : [...cells.flatMap(stepsIn), ...replaced.flatMap(({ steps }) => steps)];
+  const known = assigned.changed ? seen : [];
   const changed = topmost([...((known.length > 0 && assigned.changed) || [[]])]);
   const steps = stepsOf(known, changed);
   const step = { dot: { actor: runOfDevice(next.actor), seq: next.seq }, paths: changed };

@@ -1,4 +1,4 @@
-import type { Cell, Dot } from "../../../crdt/index.ts";
+import type { Cell, Content, Dot } from "../../../crdt/index.ts";
 import { compareDots, MAX_DEPTH } from "../../../crdt/index.ts";
 import { jsonOf, membersOf, objectOf } from "./json-text.ts";
 import { contentOf, latest } from "./orderings.ts";
@@ -70,20 +70,26 @@ function fieldWritesOf({ dot, content }: Cell): FieldWrites {
 
 /** For each run, the last write that led to this value; the run's earlier writes were seen too. A value without a trace may be concurrent
  *  with other values of its own run. */
-function knownTo(cell: Cell): ReadonlyMap<string, number> {
-  const { dot, content } = cell;
+function knownTo({ dot, content }: Cell): ReadonlyMap<string, number> {
   const known = new Map<string, number>();
   const trace = content.kind === "register" ? content.trace : undefined;
-  if (!trace) return known;
+  if (!trace || hadNoTrace(content)) return known;
   // The steps are sorted, so each run's last step overwrites its earlier ones.
   for (const step of trace.before) known.set(step.dot.actor, step.dot.seq);
-  return isBeside(cell) ? known : known.set(dot.actor, dot.seq);
+  return isRelayed(content) ? known : known.set(dot.actor, dot.seq);
 }
 
-/** True for a device's value whose changes are a separate step (field-provenance.ts). Its dot says nothing about what its writer saw. */
-export function isBeside({ dot, content }: Cell): boolean {
-  if (content.kind !== "register" || !content.origin) return false;
-  return content.trace?.own.length === 0 && compareDots(content.origin.dot, dot) === 0;
+/** True if a move has given the value its trace, only to record the value's first dot. */
+function hadNoTrace(content: Content): boolean {
+  if (content.kind !== "register" || !content.origin || !isRelayed(content)) return false;
+  const [first, second] = content.trace?.before ?? [];
+  return first !== undefined && !second && compareDots(first.dot, content.origin.dot) === 0;
+}
+
+/** True if a node has written the value on behalf of its writer: in a move, in an undo, or for a device (field-provenance.ts). The trace
+ *  then has all steps, and the value's dot says nothing about what the writer saw. */
+export function isRelayed(content: Content): boolean {
+  return content.kind === "register" && content.origin !== undefined && content.trace?.own.length === 0;
 }
 
 function mergeAt(

@@ -1,4 +1,4 @@
-import type { Add, Dot, Hlc, Row, Stamp, VersionVector } from "../../../crdt/index.ts";
+import type { Add, Dot, Hlc, Row, Stamp, TraceStep, ValueId, VersionVector } from "../../../crdt/index.ts";
 import { compareHlc, dotKey, samePath, tickHlc } from "../../../crdt/index.ts";
 import { originOf } from "./orderings.ts";
 import type { Policy } from "./policy.ts";
@@ -18,6 +18,14 @@ export interface Assigned {
   readonly changed?: readonly (readonly string[])[] | undefined;
 }
 
+/** A value that the device had received from a node, and that its edit replaces. */
+export interface Replaced {
+  readonly id: ValueId;
+  readonly path: readonly string[];
+  /** The writes that led to the value, as the change feed sent them (`provenanceOf` in field-provenance.ts). */
+  readonly steps: readonly TraceStep[];
+}
+
 export interface OfflineWrite {
   /** A 32-bit id of the device. */
   readonly device: number;
@@ -25,6 +33,7 @@ export interface OfflineWrite {
   readonly assigned: ReadonlyMap<string, Assigned>;
   /** For an edit that names its values: the writes that the device had received, as far as its token tells. It removes nothing. */
   readonly vector?: VersionVector;
+  readonly replaced?: readonly Replaced[];
 }
 
 interface Write {

@@ -179,6 +179,9 @@ export const FEATURES = {
   /** A `Starling-Context` names the counts of a counter however often nodes have restarted. Below this level, a delete
    *  or reset gets 400 `bad-context` if its context had no room for the counts, and the counter has changed since. */
   compactNames: 6,
+  /** Under the policy `json-merge`, an offline edit merges field by field after a move or a restore, and at a node that
+   *  is missing the value that the device saw. Below this level, the latest value then wins each field that differs. */
+  provenanceNames: 6,
   /** A `default` for a column of an [SQL table](docs/build/queries.md#declare-a-table). */
   columnDefaults: 6,
   /** A part of an upload can be [sent in fragments](docs/build/files.md#send-a-part-in-fragments). Below this level, a

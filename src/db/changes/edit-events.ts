@@ -64,12 +64,12 @@ export function namesView(shown: Shown, cells: readonly Cell[], depth: number, n
       return namesOfElements(shown.elements, slots.get("set") ?? [], names);
     case "register": {
       const all = slots.get("register") ?? [];
-      if (!shown.cell) return names.of(all).join("&");
+      if (!shown.cell) return names.ofRegister(all, "&");
       const isEqual = ({ content }: Cell): boolean =>
         content.kind === "register" &&
         content.contentType === shown.contentType &&
         equalBytes(content.bytes, shown.bytes);
-      return names.of(all.filter(isEqual)).join(" ");
+      return names.ofRegister(all.filter(isEqual), " ");
     }
     case "counter":
       return names.of(slots.get(shown.bounds ? "bounded" : "counter") ?? []).join(" ");

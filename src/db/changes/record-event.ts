@@ -73,7 +73,7 @@ function siblingsWithAuthors(
           clash,
           ...authorOf(latest(cells)),
           shown,
-          names: names && (value ? namesView(value, cells, conflict.path.length, names) : names.of(cells).join(" ")),
+          names: names && (value ? namesView(value, cells, conflict.path.length, names) : names.ofRegister(cells, " ")),
         }));
     });
   return views.length > 0 ? views : undefined;

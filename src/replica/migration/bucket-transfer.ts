@@ -1,5 +1,6 @@
 import type { Dot, DotKey, IdempotencyKey, Part, Row, VersionVector } from "../../../crdt/index.ts";
 import { decodeRow, dotKey, EMPTY_ROW, isDocument } from "../../../crdt/index.ts";
+import type { Policies } from "../../core/conflicts/policy.ts";
 import { toHex } from "../../core/kernel/bytes.ts";
 import type { RowKey } from "../../storage/store.ts";
 import type { ExpiryFilter } from "../expiry/expiry-filter.ts";
@@ -23,6 +24,7 @@ type Plan = MigrationWrite["plan"];
 
 export interface BucketTransferOptions extends MigrationSourceOptions {
   readonly owners: ReplicaSet;
+  readonly policies: Pick<Policies, "of">;
   readonly room: DiskSpaceMonitor;
   readonly expiryFilter: Pick<ExpiryFilter, "nowMs">;
 }
@@ -62,7 +64,8 @@ export class BucketTransfer {
         if (record.parts.length > 0) writes.push(writeOf(at, attempt, plan));
         continue;
       }
-      const from = sourceOf(record, [], ended);
+      const tracesAll = this.#options.policies.of(bucket, record.key).name === "json-merge";
+      const from = { ...sourceOf(record, [], ended), tracesAll };
       const parts = await this.#partsFor(at, record);
       const plan: Plan = (row, next) =>
         planInstead(

@@ -62,6 +62,9 @@ export interface SourceRow {
   /** Runs whose shares of counters with bounds nobody may sell. */
   readonly ended: ReadonlySet<string>;
   readonly featureLevel: number;
+  /** True if values without siblings get a trace too. The policy `json-merge` needs that, because an offline device
+   *  knows such a value by its old dot. */
+  readonly tracesAll?: boolean;
 }
 
 /** @param heir the run that takes over the shares of counters with bounds that may be sold */
@@ -94,7 +97,12 @@ export function valuesToCarry(source: SourceRow, heir: ActorId): Value[] {
         stamp,
         untilMs,
         expiryClass: lifetime ? `${endMs} ${lifetimeIdsOf(cell)}` : undefined,
-        content: content.kind === "register" ? registerOf(cell, row) : hasIds ? withOwnId(cell) : content,
+        content:
+          content.kind === "register"
+            ? registerOf(cell, row, source.tracesAll ?? false)
+            : hasIds
+              ? withOwnId(cell)
+              : content,
       });
   }
   for (const { cells: ofGroup, untilMs } of groups.values())
@@ -213,23 +221,35 @@ function shareOf(
 
 /** Policies rank a value by its origin. Its trace keeps the old dot: by the new dots, each sibling would seem to have
  *  seen earlier ones. */
-function registerOf(cell: Cell, row: Row): Content {
+function registerOf(cell: Cell, row: Row, tracesAll: boolean): Content {
   const content = { ...(cell.content as RegisterContent), origin: originOf(cell) };
   const { trace } = content;
-  if (trace ? trace.own.length === 0 : !hasTrace(row, cell.path)) return content;
+  const needsTrace = ({ count, hasTrace }: Registers): boolean => hasTrace || (tracesAll && count === 1);
+  if (trace ? trace.own.length === 0 : !needsTrace(registersAt(row, cell.path))) return content;
   const before = [...(trace?.before ?? []), { dot: cell.dot, paths: trace?.own ?? [[]] }];
   return { ...content, trace: { own: [], before: before.sort((a, b) => compareDots(a.dot, b.dot)) } };
 }
 
-const tracedIn = new WeakMap<Row, ReadonlySet<string>>();
+interface Registers {
+  readonly count: number;
+  readonly hasTrace: boolean;
+}
 
-function hasTrace(row: Row, path: readonly string[]): boolean {
-  if (row.cells.size === 1) return false;
-  let traced = tracedIn.get(row);
-  if (!traced) {
-    const cells = [...row.cells.values()].filter(({ content }) => content.kind === "register" && content.trace);
-    traced = new Set(cells.map((cell) => JSON.stringify(cell.path)));
-    tracedIn.set(row, traced);
+const registersIn = new WeakMap<Row, ReadonlyMap<string, Registers>>();
+
+/** Counts the register values of each path once for each row. */
+function registersAt(row: Row, path: readonly string[]): Registers {
+  if (row.cells.size === 1) return { count: 1, hasTrace: false };
+  let byPath = registersIn.get(row);
+  if (!byPath) {
+    const counted = new Map<string, Registers>();
+    for (const { path: at, content } of row.cells.values()) {
+      if (content.kind !== "register") continue;
+      const { count, hasTrace } = counted.get(JSON.stringify(at)) ?? { count: 0, hasTrace: false };
+      counted.set(JSON.stringify(at), { count: count + 1, hasTrace: hasTrace || content.trace !== undefined });
+    }
+    byPath = counted;
+    registersIn.set(row, byPath);
   }
-  return traced.size > 0 && traced.has(JSON.stringify(path));
+  return byPath.get(JSON.stringify(path)) ?? { count: 1, hasTrace: false };
 }

@@ -239,6 +239,23 @@ it("an encrypted bucket moves from one home to a larger one, sealed on every dis
     expect(rows.flat().map(({ body }) => Buffer.from(body ?? []).includes("MARKER"))).toEqual([false]);
   }));
 
+it.each(["eu1", "eu2", "us1"])("the fields of %s and of another node still merge after a move away and back", (first) =>
+  withHome(6, async (c) => {
+    const second = first === "us1" ? "eu1" : "us1";
+    expect((await sendJson(c, "eu1", "PUT", "/v1/policies/b", { show: "json-merge" })).status).toBe(200);
+    await c.kernel.sleep(2_000);
+    await put(c, first, "k", { a: 0, b: 0 }, "?w=all");
+    c.cutRegion("us");
+    await put(c, first, "k", { a: 1, b: 0 });
+    await put(c, second, "k", { a: 0, b: 2 });
+    c.heal();
+    await c.converged();
+    await moved(c, "eu1", "eu");
+    await moved(c, "eu1", "everywhere");
+    expect(await get(c, "us1", "k")).toEqual({ a: 1, b: 2 });
+  }),
+);
+
 it("carries only the new edits of a document that people go on editing", () =>
   withHome(7, async (c) => {
     const doc = new Y.Doc();

@@ -3,14 +3,13 @@ import { seededRng } from "../../../src/core/kernel/rng.ts";
 import { inCluster } from "../../cluster/control-plane/clusters.ts";
 import { forEachSeed, nameSeeds, seedsFor } from "../../seed.ts";
 import type { SimCluster } from "../cluster.ts";
-import { founded, nodesIn, sendJson } from "../homes.ts";
+import { founded, nodesIn, sendJson, setHome } from "../homes.ts";
+import { moved } from "../moves.ts";
 import { Phone } from "../phone.ts";
 import { compareTwins } from "../twins.ts";
 
 /** Each of these compares enough records. After a change, check the planted bug `edit-dated-at-arrival`. */
 const REGRESSION_SEEDS = [1, 2, 3];
-// Seed 586617 fails: `json-merge` hides a field, because the node is missing a write that the device had received
-// (docs/reference/edge-cases/offline.md). Add it to the list above with its fix.
 // More of them: DEVICE_SEEDS=1000 npx vitest run test/sim/scenarios/device-as-region.test.ts
 const SEEDS = seedsFor("device as region", {
   regression: REGRESSION_SEEDS,
@@ -40,8 +39,37 @@ it.each([
   ["a lost answer doesn't make the queue wait anew for a node that is away", 808],
   ["after a lost answer and a move, no removal misses the device's own values", 15],
   ["no removal misses what a node that is away has taken without an answer", 25],
+  ["json-merge keeps the fields of both writers after a move", 339774],
+  ["json-merge keeps the fields of both writers after a move away and back", 915],
+  ["json-merge keeps the fields of both writers after a restore", 1374],
+  ["json-merge keeps the fields of both writers at a node that is missing what the device saw", 586617],
+  ["under json-merge, a move doesn't change what a recreated record's value has seen", 90672],
 ])("%s", { timeout: 120_000 }, async (_, seed) => {
   expect((await compareTwins(seed)).wrong).toEqual([]);
+});
+
+it("json-merge keeps a device's field, and one that changed after the move of a value that was written once", async () => {
+  const run = async (c: SimCluster) => {
+    await founded(c);
+    await sendJson(c, "eu1", "PUT", "/v1/policies/b", { show: "json-merge" });
+    await setHome(c, "us", { buckets: ["us-"], regions: { us: 1 }, shards: 1 });
+    await sendJson(c, "eu1", "PUT", "/v1/kv/b/dev-status", { title: "old", note: "old" });
+    const phone = new Phone({ cluster: c, bucket: "b", nodes: ["eu1"], rng: seededRng(1) });
+    await phone.load();
+    const form = phone.copy.at("dev-status");
+    phone.connect();
+    await c.until(() => form.now !== undefined && phone.copy.status === "live", 60_000, "the value on the device");
+    phone.disconnect();
+    await form.set({ title: "ada", note: "old" } as never);
+    await moved(c, "eu1", "us");
+    await sendJson(c, "eu1", "PUT", "/v1/kv/b/dev-status", { title: "old", note: "bob" });
+    phone.connect();
+    await c.until(() => phone.copy.status === "live" && phone.copy.unsent.length === 0, 120_000, "all is sent");
+    await c.kernel.sleep(5_000);
+    expect(form.now).toEqual({ title: "ada", note: "bob" });
+    phone.kill();
+  };
+  await inCluster(1, run, { nodes: nodesIn({ eu: 1, us: 1 }) });
 });
 
 // Bob writes 50. Ada's 90 arrives first and is settled; her last value follows in a later batch.

@@ -87,7 +87,12 @@ export function requestOfItem(local: LocalShard, request: ClientWrite, state: It
     guard,
     ...(all && { isOfSeenRecord: isOfShownRecord(all) }),
     named: { id: edit.id, namings: item.namings, all: request.life === undefined ? undefined : all },
-    offline: { device, assigned: assignedBy(terms, arrivalMs), vector: state.vector },
+    offline: {
+      device,
+      assigned: assignedBy(terms, arrivalMs),
+      vector: state.vector,
+      replaced: request.ops.flatMap(({ path }, at) => names.parseProvenance(path, edit.names?.[at] ?? [])),
+    },
   };
 }
 

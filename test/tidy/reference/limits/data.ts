@@ -30,6 +30,7 @@ import * as dbContext from "../../../../src/db/context.ts";
 import * as eventQueue from "../../../../src/db/event-queue.ts";
 import * as recordsBatch from "../../../../src/db/records/batch.ts";
 import * as deviceMarks from "../../../../src/db/records/device-marks.ts";
+import * as editNames from "../../../../src/db/records/edits/names.ts";
 import * as requestLimits from "../../../../src/db/request-limits.ts";
 import * as tokensTokens from "../../../../src/db/tokens/tokens.ts";
 import * as valuesJson from "../../../../src/db/values/json.ts";
@@ -230,6 +231,7 @@ No such limit applies to a single record, or to the records that a replica loads
         "what `json-merge` compares in one value",
         `${count(fieldProvenance.PATHS_MAX)} changed fields, ${bytes(jsonText.BYTES_MAX)}`,
       ],
+      ["provenance that a device gets for one record", `${count(editNames.PROVENANCE_CHARS_MAX)} characters`],
     ],
   },
   {
