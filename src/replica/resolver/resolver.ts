@@ -1,5 +1,5 @@
 import type { Op, Row } from "../../../crdt/index.ts";
-import { dotKey, idOf, idOfText } from "../../../crdt/index.ts";
+import { dotKey, findCells, idOf, idOfText, isTombstone } from "../../../crdt/index.ts";
 import { type Conflict, conflictsOf } from "../../core/conflicts/conflict.ts";
 import { contentOf, latest, originOf } from "../../core/conflicts/orderings.ts";
 import type { Policies, Policy } from "../../core/conflicts/policy.ts";
@@ -20,7 +20,7 @@ import type { ConflictChange } from "../write/conflict-tracker.ts";
 export interface ConflictResolverOptions {
   readonly replica: Pick<
     ReplicaApi,
-    "node" | "owners" | "readiness" | "conflicts" | "read" | "writeAll" | "subscribe" | "hashOf"
+    "node" | "owners" | "readiness" | "conflicts" | "read" | "writeAll" | "subscribe" | "hashOf" | "watermarks"
   >;
   readonly policies: Policies;
   readonly env: Pick<Env, "clock" | "timers" | "log">;
@@ -224,12 +224,27 @@ export class ConflictResolver {
       repeats: places.flatMap(({ shown, cells }) => shown ?? cells),
       author: `${POLICY_AUTHOR}${policy.name}`,
       reason: `settled by version ${policy.version} of the policy`,
-      guard: (now: Row) => {
+      guard: (now, _alike, _ends, _counts, stored = now) => {
         if (!dots.every((dot) => now.cells.has(dotKey(dot)))) throw new InputError("settled", "somebody was faster");
+        if (removesAbsentValue(stored) && !this.#hasCaughtUp())
+          throw new InputError("settled", "a write that may end this conflict has not arrived");
       },
     };
     return { keyHash: this.#options.replica.hashOf({ bucket, key }), write };
   }
+
+  /** True if this node has all that the other owners had written when a conflict that is due began. */
+  #hasCaughtUp(): boolean {
+    return (this.#options.replica.watermarks.stalenessMs() ?? Number.POSITIVE_INFINITY) <= RESOLVE_AFTER_MS;
+  }
+}
+
+/** True if a write has removed a value that this node may not have received. That value may have replaced one of the
+ *  siblings. For example, B replaces A, and C replaces B. A node without B shows A and C as siblings, and a resolution
+ *  that chose A would bring it back for good. */
+function removesAbsentValue(stored: Row): boolean {
+  const tombstones = findCells(stored, "tombstone").filter(isTombstone);
+  return stored.stubs.size > 0 || tombstones.some(({ content }) => content.ids.length > 0 && !content.stock);
 }
 
 function nameOf({ bucket, key }: RowKey): string {

@@ -44,6 +44,7 @@ it.each([
   ["json-merge keeps the fields of both writers after a restore", 1374],
   ["json-merge keeps the fields of both writers at a node that is missing what the device saw", 586617],
   ["under json-merge, a move doesn't change what a recreated record's value has seen", 90672],
+  ["a node that is missing the value that the device saw doesn't settle for the value before that one", 201225],
 ])("%s", { timeout: 120_000 }, async (_, seed) => {
   expect((await compareTwins(seed)).wrong).toEqual([]);
 });

@@ -1,5 +1,7 @@
 import { describe, expect, it } from "vitest";
+import { inCluster } from "../../cluster/control-plane/clusters.ts";
 import { SimCluster } from "../cluster.ts";
+import { founded, nodesIn } from "../homes.ts";
 
 const JSON_TYPE = { "content-type": "application/json" };
 
@@ -128,4 +130,43 @@ describe("a policy that settles", () => {
       for (const node of cluster.names) expect(await cluster.getJson(node, "/v1/kv/b/k")).toBe("third");
     });
   });
+});
+
+// In serial order, 20 replaces 90, and 30 replaces 20. Node eu1 gets 30 before 20, so 90 and 30 look like siblings there.
+it("a node that is missing a replaced value doesn't settle for the value before that one", async () => {
+  const run = async (c: SimCluster) => {
+    await founded(c);
+    await put(c, "eu1", "/v1/policies/b", { show: "max", settle: true });
+    await put(c, "eu1", "/v1/kv/b/k?w=all", 90);
+    c.cutRegion("us");
+    await put(c, "us1", "/v1/kv/b/k", 20);
+    const read = await c.request("us1", { method: "GET", path: "/v1/kv/b/k" });
+    const headers = { ...JSON_TYPE, "starling-context": read.headers.get("starling-context") ?? "" };
+    expect((await c.request("eu1", { method: "PUT", path: "/v1/kv/b/k", headers, body: "30" })).ok).toBe(true);
+    await c.kernel.sleep(60_000);
+    c.heal();
+    await c.converged();
+    await c.kernel.sleep(30_000);
+    expect([await c.getJson("eu1", "/v1/kv/b/k"), await open(c, "eu1")]).toEqual([30, 0]);
+  };
+  await inCluster(1, run, { nodes: nodesIn({ eu: 1, us: 1 }) });
+});
+
+it("a true conflict in such a record is settled once the node has caught up", async () => {
+  const run = async (c: SimCluster) => {
+    await founded(c);
+    await put(c, "eu1", "/v1/policies/b", { show: "max", settle: true });
+    c.cutRegion("us");
+    await put(c, "us1", "/v1/kv/b/k", 20);
+    await put(c, "eu1", "/v1/kv/b/k", 90);
+    const read = await c.request("us1", { method: "GET", path: "/v1/kv/b/k" });
+    const headers = { ...JSON_TYPE, "starling-context": read.headers.get("starling-context") ?? "" };
+    expect((await c.request("eu1", { method: "PUT", path: "/v1/kv/b/k", headers, body: "30" })).ok).toBe(true);
+    await c.kernel.sleep(60_000);
+    expect(await open(c, "eu1")).toBe(1);
+    c.heal();
+    await until(c, async () => (await open(c, "eu1")) === 0);
+    expect(await c.getJson("eu1", "/v1/kv/b/k")).toBe(90);
+  };
+  await inCluster(1, run, { nodes: nodesIn({ eu: 1, us: 1 }) });
 });
