@@ -83,6 +83,8 @@ class Twins {
   readonly #log: string[] = [];
   /** The records that the phone wasn't told as the node that takes its edits has them. */
   readonly #changed = new Set<string>();
+  /** The sets from which Ada has removed an element that her phone didn't show. That is refused if Bob has added the element (rule 2). */
+  readonly #unseenRemovals = new Set<string>();
   /** The network goes while a batch is under way: its node takes it, and the phone hears neither the answer nor the feed. */
   readonly #losesAnswer: boolean;
   #isBreaking = false;
@@ -253,6 +255,10 @@ class Twins {
     const record = this.#phone.copy.at(key as "dev-status");
     // To delete a record that doesn't show is refused if the node has one, which a region never does.
     const change = changeOf(key, record.now, this.#rng, isAdding || record.now === undefined);
+    const [ops] = recorded((edit) => change?.(edit), { newName: String });
+    const shown: unknown[] = Array.isArray(record.now) ? record.now : [];
+    if (ops.some(({ op, elements }) => op === "remove" && (elements as unknown[]).some((one) => !shown.includes(one))))
+      this.#unseenRemovals.add(key);
     await (change ? record.edit(change as never) : record.delete());
     await this.#send(ADA, key, ["region"], change);
   }
@@ -264,7 +270,10 @@ class Twins {
     const device = recordsIn(await this.#must(this.#ask(BOB, ask("device"))));
     this.#phone.kill();
     const logOf = (key: string): string => this.#log.filter((line) => line.startsWith(`${key} `)).join("\n");
-    const compared = KEYS.filter((key) => !refused.some((edit) => edit.key === key));
+    // During a move, a policy settles Bob's value with the one from the batch whose answer was lost. Behind the cut, Ada has replaced hers by then.
+    const isSettledEarly = (key: string): boolean =>
+      this.#losesAnswer && this.#settles && this.#event.startsWith("move") && this.#changed.has(key);
+    const compared = KEYS.filter((key) => !refused.some((edit) => edit.key === key) && !isSettledEarly(key));
     const differing = compared
       .filter((key) => region.get(key) !== device.get(key))
       .map((key) => `the region left ${region.get(key)}, and the device ${device.get(key)}, after\n${logOf(key)}`);
@@ -275,6 +284,7 @@ class Twins {
         ? this.#changed.has(key) && (/count|page/.test(key) || (this.#settles && this.#phone.lostPercent > 0))
         : this.#changed.has(key) || this.#phone.lostPercent > 0 || this.#losesAnswer;
     const needless = refused
+      .filter(({ key, slug }) => slug !== "seen-lost" || !this.#unseenRemovals.has(key) || !this.#changed.has(key))
       .filter(
         ({ key, slug }) =>
           !(slug.startsWith("seen-") || (this.#losesAnswer && slug === "outcome-unknown")) || !hasReason(key),
