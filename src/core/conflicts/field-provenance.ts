@@ -3,7 +3,7 @@ import { compareDots, comparePaths, dotKey, idOf, MAX_DEPTH, samePath, startsWit
 import { isWellFormed, utf8 } from "../kernel/bytes.ts";
 import { fnv1a } from "../kernel/hashing.ts";
 import { type ActorId, makeActorId, nodeOfActor, startOfActor } from "../kernel/ids.ts";
-import { isRelayed, mergeJson } from "./json-merge.ts";
+import { hasAllStepsInTrace, mergeJson } from "./json-merge.ts";
 import { jsonOf, membersOf } from "./json-text.ts";
 import type { OfflineWrite, Replaced } from "./offline-timestamps.ts";
 import { contentOf } from "./orderings.ts";
@@ -52,7 +52,7 @@ export function withTraces(
   const removed = new Set(removes.map(dotKey));
   return adds.map((add) => {
     const { path, content } = add;
-    if (content.kind !== "register" || isRelayed(content)) return add;
+    if (content.kind !== "register" || hasAllStepsInTrace(content)) return add;
     const before = [...row.cells.values()].filter((cell) => samePath(cell.path, path) && isRegister(cell));
     const replaced = writer?.replaced?.filter((value) => samePath(value.path, path)) ?? [];
     if (before.length + replaced.length === 0) return add;
@@ -68,13 +68,13 @@ export function withTraces(
 
 /** The writes that a writer knows if it has seen this value. */
 export function provenanceOf(cell: Cell): Step[] {
-  return stepsOf(allSteps(cell).slice(isRelayed(cell.content) ? 1 : 0), []);
+  return stepsOf(allSteps(cell).slice(hasAllStepsInTrace(cell.content) ? 1 : 0), []);
 }
 
 /** The trace of a write that restores a removed value and changes nothing itself. A value is assumed to have seen all earlier writes of
  *  its own run, and that run may have written the value's siblings. So the steps are recorded under synthetic runs that no node has. */
 export function traceOfRepeat(cell: Cell): Trace {
-  const steps = allSteps(cell).slice(isRelayed(cell.content) ? 1 : 0);
+  const steps = allSteps(cell).slice(hasAllStepsInTrace(cell.content) ? 1 : 0);
   // A value without a trace is assumed to have seen nothing, not even its own run.
   const own = contentOf(cell).trace ? "" : dotKey(cell.dot);
   const syntheticSteps = steps.map(({ dot: { actor, seq }, paths }) => ({

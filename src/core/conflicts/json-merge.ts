@@ -76,19 +76,19 @@ function knownTo({ dot, content }: Cell): ReadonlyMap<string, number> {
   if (!trace || hadNoTrace(content)) return known;
   // The steps are sorted, so each run's last step overwrites its earlier ones.
   for (const step of trace.before) known.set(step.dot.actor, step.dot.seq);
-  return isRelayed(content) ? known : known.set(dot.actor, dot.seq);
+  return hasAllStepsInTrace(content) ? known : known.set(dot.actor, dot.seq);
 }
 
 /** True if a move has given the value its trace, only to record the value's first dot. */
 function hadNoTrace(content: Content): boolean {
-  if (content.kind !== "register" || !content.origin || !isRelayed(content)) return false;
+  if (content.kind !== "register" || !content.origin || !hasAllStepsInTrace(content)) return false;
   const [first, second] = content.trace?.before ?? [];
   return first !== undefined && !second && compareDots(first.dot, content.origin.dot) === 0;
 }
 
 /** True if a node has written the value on behalf of its writer: in a move, in an undo, or for a device (field-provenance.ts). The trace
  *  then has all steps, and the value's dot says nothing about what the writer saw. */
-export function isRelayed(content: Content): boolean {
+export function hasAllStepsInTrace(content: Content): boolean {
   return content.kind === "register" && content.origin !== undefined && content.trace?.own.length === 0;
 }
 
