@@ -2,7 +2,7 @@ import { COUNT_OPS, COUNTER_OPS, DROPPING_OPS, type Op } from "../op.ts";
 import { isInside, type Path, placeOf } from "../places.ts";
 import type { Typed } from "../typed-values.ts";
 import { amountOf, hasBounds, typed, typeOfOp } from "./apply.ts";
-import type { FeedRecord, FeedSibling, NameTree } from "./device.ts";
+import type { Count, FeedRecord, FeedSibling, NameTree, Saw } from "./device.ts";
 import type { Pending } from "./edit-index.ts";
 import { idIn, joinedRanges, type Range, rangesIn, rangesLeft, sawEdit } from "./names.ts";
 
@@ -85,8 +85,19 @@ const REMOVING_COUNTS: ReadonlySet<string> = new Set([...DROPPING_OPS, "reset"])
 export function ownCounts({ saw }: Pending, op: Op, work: readonly Pending[]): string[] {
   if (!REMOVING_COUNTS.has(placeOf(op)[0].op)) return [];
   const isMet = meets(op);
-  const counts = work.flatMap(({ edit, counts }) => (sawEdit(saw, edit.id) ? counts : []));
+  const counts = work.flatMap(({ edit, counts }) => (sawEdit(saw, edit.id) ? counts : namedCopies(counts, saw)));
   return joinedRanges(counts.flatMap(([path, name]) => (isMet({ path, typed: COUNTER }) ? name : [])));
+}
+
+/** If several nodes have accepted an edit, each has given its counts a range of its own. An author who saw one of these copies has seen
+ *  the count, so the removal needs the other copies too: a node that has only one of them can't know that they are the same. */
+function namedCopies(counts: readonly Count[], saw: Saw | undefined): readonly Count[] {
+  if (counts.length < 2) return [];
+  const named = rangesIn(saw?.names?.flat() ?? []);
+  const seen = counts.filter(([, name]) => rangesIn([name]).every((range) => rangesLeft(range, named).length === 0));
+  const isCopyOf = ([path, name]: Count, [otherPath, other]: Count): boolean =>
+    other !== name && other[0] === name[0] && path.length === otherPath.length && isInside(path, otherPath);
+  return counts.filter((count) => seen.some((other) => isCopyOf(count, other)));
 }
 
 const COUNTER: Typed = { type: "counter", value: 0 };

@@ -290,7 +290,7 @@ it.each(seedsOf("teams, stalled", [1, 22]))("the same with a stalled uplink (see
   }),
 );
 
-it.each(seedsOf("teams, partition", [4, 8]))(
+it.each(seedsOf("teams, partition", [4, 8, 165530]))(
   "the same with batches that both sides of a partition accept (seed %i)",
   (seed) =>
     play(seed, async (team, c) => {
