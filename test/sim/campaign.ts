@@ -3,6 +3,7 @@ import { cpuUsage, hrtime } from "node:process";
 import { parseArgs } from "node:util";
 import { PROMISES, type PromiseName } from "./customers.ts";
 import { HOME_FAULTS } from "./home-plan.ts";
+import { MIX_NAMES } from "./mixes.ts";
 import type { Fault, Plan, PlanOptions } from "./plan.ts";
 import { FAULTS } from "./plan.ts";
 import { shrink } from "./shrink.ts";
@@ -12,6 +13,7 @@ import { simulate } from "./simulate.ts";
 const HELP = `Simulates whole clusters under faults, and checks them.
   npm run -s sim -- --seeds 1..200 [--json]     many seeds; exit code 1 if one fails
   npm run -s sim -- --seed 42 [--trace]         one seed; --trace prints the last events of each node
+      --mix NAME                                the options of a mix: ${MIX_NAMES.join(", ")}
       --nodes N --regions N --hours H           instead of what the seed draws
       --clients N --until-ms N                  likewise; as a shrunk failure is replayed
       --faults a,b                              these, or none, instead of those that the seed draws
@@ -90,6 +92,7 @@ function parse(args: readonly string[]): Asked | string {
   const options = {
     seed: text,
     seeds: text,
+    mix: text,
     nodes: text,
     regions: text,
     hours: text,
@@ -116,6 +119,7 @@ function parse(args: readonly string[]): Asked | string {
     const [first, last] = seedsOf(range);
     const { "until-ms": until, "more-faults": more, "heartbeat-ms": heartbeat, "past-runs": past } = values;
     const plan = {
+      ...(values.mix !== undefined && { mix: known("mix", "mix", MIX_NAMES, values.mix) }),
       ...(values.nodes !== undefined && { nodes: within("nodes", values.nodes, 1, 12) }),
       ...(values.regions !== undefined && { regions: within("regions", values.regions, 1, 3) }),
       ...(values.hours !== undefined && {
@@ -153,17 +157,17 @@ function withTraceValue(args: readonly string[]): string[] {
 
 function faultsOf(text: string): Fault[] {
   if (text === "none") return [];
-  return text.split(",").map((name) => known("fault", [...FAULTS, ...HOME_FAULTS], name));
+  return text.split(",").map((name) => known("faults", "fault", [...FAULTS, ...HOME_FAULTS], name));
 }
 
 function promisesOf(text: string): readonly PromiseName[] {
   if (text === "all") return PROMISES;
-  return text === "none" ? [] : text.split(",").map((name) => known("promise", PROMISES, name));
+  return text === "none" ? [] : text.split(",").map((name) => known("promises", "promise", PROMISES, name));
 }
 
-function known<T extends string>(what: string, all: readonly T[], name: string): T {
+function known<T extends string>(flag: string, what: string, all: readonly T[], name: string): T {
   const found = all.find((one) => one === name.trim());
-  if (!found) throw new Error(`--${what}s ${name}: no such ${what}; there are ${all.join(", ")}`);
+  if (!found) throw new Error(`--${flag} ${name}: no such ${what}; there are ${all.join(", ")}`);
   return found;
 }
 

@@ -7,6 +7,7 @@ import type { NodeSpec } from "./cluster.ts";
 import { THREE_REGIONS } from "./cluster.ts";
 import { PROMISES, type PromiseName } from "./customers.ts";
 import { drawHome, drawOutline, type HOME_FAULTS, type HomePlan } from "./home-plan.ts";
+import { type MixName, withMix } from "./mixes.ts";
 import { drawMoveOutline, drawMoves, type MoveOutline, type MovePlan } from "./move-plan.ts";
 import { drawNear } from "./near-limits.ts";
 import type { HotKey, Near } from "./workload.ts";
@@ -96,6 +97,8 @@ export interface PlanOptions {
   readonly seed: number;
   /** Some seconds and requests, for a suite that must be short, instead of ten minutes and some hundred. */
   readonly small?: boolean;
+  /** Defaults for the other options (mixes.ts). */
+  readonly mix?: MixName;
   readonly nodes?: number;
   readonly regions?: number;
   readonly busyMs?: number;
@@ -157,7 +160,8 @@ const OLD_EACH = 7;
 const OLD_AT = 4;
 const isAway = (fault: Fault): boolean => fault === "away";
 
-export function drawPlan(options: PlanOptions): Plan {
+export function drawPlan(given: PlanOptions): Plan {
+  const options = withMix(given);
   const rng = seededRng(options.seed);
   const ofHome = drawOutline(options.seed, Boolean(options.moves) || options.homes);
   const ofMoves = ofHome && drawMoveOutline(options.seed, ofHome, options.moves);

@@ -177,6 +177,7 @@ export function commandOf({ seed, small, ...options }: PlanOptions): string {
   const { nodes, regions, clients, faults, busyMs, secured, promises, homes, moves, untilMs } = options;
   const flags = {
     seed,
+    mix: options.mix,
     nodes,
     regions,
     clients,
