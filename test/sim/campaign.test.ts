@@ -28,9 +28,9 @@ describe("the program", () => {
     const { code, lines } = await run("--seeds", "1..2", "--json", ...BRIEFLY);
     const parsed = lines.map((line) => JSON.parse(line) as Record<string, unknown>);
     expect(parsed.map((line) => Object.keys(line))).toEqual([
-      ["seed", "ok", "traceHash", "events", "virtualMs", "operations", "homes", "moves", "proofs"],
-      ["seed", "ok", "traceHash", "events", "virtualMs", "operations", "homes", "moves", "proofs"],
-      ["seeds", "failed", "seedsPerCoreHour", "wallMs"],
+      ["seed", "ok", "traceHash", "events", "virtualMs", "operations", "homes", "moves", "proofs", "excuses"],
+      ["seed", "ok", "traceHash", "events", "virtualMs", "operations", "homes", "moves", "proofs", "excuses"],
+      ["seeds", "failed", "excuses", "seedsPerCoreHour", "wallMs"],
     ]);
     expect(parsed.map(({ seed }) => seed)).toEqual([1, 2, undefined]);
     expect(parsed[2]).toMatchObject({ seeds: 2, failed: 0 });

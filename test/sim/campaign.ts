@@ -1,6 +1,7 @@
 import { closeSync, openSync, writeSync } from "node:fs";
 import { cpuUsage, hrtime } from "node:process";
 import { parseArgs } from "node:util";
+import { addExcuses, type ExcuseCounts, excusesText } from "./checkers/excuses.ts";
 import { PROMISES, type PromiseName } from "./customers.ts";
 import { HOME_FAULTS } from "./home-plan.ts";
 import { MIX_NAMES } from "./mixes.ts";
@@ -40,9 +41,11 @@ export async function campaign(args: readonly string[], print: (line: string) =>
   const startedNs = hrtime.bigint();
   const cpuBefore = cpuUsage();
   let failed = 0;
+  let excuses: ExcuseCounts = {};
   for (let seed = first; seed <= last; seed++) {
     const result = await simulated({ seed, ...plan }, traceFile);
     if (!result.ok) failed += 1;
+    excuses = addExcuses(excuses, result.excuses);
     print(json ? jsonLine(result) : textLine(result));
     if (!json && (!result.ok || trace)) print(result.report());
     if (asked.shrink && !json && !result.ok) print(await shrunkLine({ seed, ...plan }));
@@ -53,8 +56,8 @@ export async function campaign(args: readonly string[], print: (line: string) =>
   const wallMs = Math.round(Number(hrtime.bigint() - startedNs) / 1e6);
   print(
     json
-      ? JSON.stringify({ seeds, failed, seedsPerCoreHour, wallMs })
-      : `${seeds} seeds, ${failed} failed, ${seedsPerCoreHour} seeds per core hour, ${wallMs} ms`,
+      ? JSON.stringify({ seeds, failed, excuses, seedsPerCoreHour, wallMs })
+      : `${seeds} seeds, ${failed} failed, ${excusesText(excuses)}, ${seedsPerCoreHour} seeds per core hour, ${wallMs} ms`,
   );
   return failed > 0 ? 1 : 0;
 }
@@ -191,19 +194,31 @@ function within(name: string, text: string, min: number, max: number): number {
 }
 
 function jsonLine(result: SimResult): string {
-  const { seed, ok, traceHash, events, virtualMs, operations, violations, plan, moves, proofs } = result;
+  const { seed, ok, traceHash, events, virtualMs, operations, violations, plan, moves, proofs, excuses } = result;
   const [first] = violations;
   const violation = first && `${first.invariant}: ${first.text}`;
   const homes = homesOf(plan);
-  return JSON.stringify({ seed, ok, traceHash, events, virtualMs, operations, homes, moves, proofs, violation });
+  return JSON.stringify({
+    seed,
+    ok,
+    traceHash,
+    events,
+    virtualMs,
+    operations,
+    homes,
+    moves,
+    proofs,
+    excuses,
+    violation,
+  });
 }
 
-function textLine({ seed, ok, traceHash, events, virtualMs, operations, plan, moves }: SimResult): string {
+function textLine({ seed, ok, traceHash, events, virtualMs, operations, plan, moves, excuses }: SimResult): string {
   const faults = [...plan.faults.keys()].join(", ") || "none";
   const figures = `${events} events, ${virtualMs} ms, ${operations} operations, ${plan.nodes.length} nodes`;
   const shards = [plan.home?.shards, plan.moves?.wide?.shards].filter(Boolean).join(" and ");
   const homes = ["no home", `a home of ${shards} shards`, `homes of ${shards} shards`][homesOf(plan)];
-  return `seed ${seed} ${ok ? "ok" : "FAILED"} ${traceHash}: ${figures}, ${homes}, ${moves} moves finished, faults: ${faults}`;
+  return `seed ${seed} ${ok ? "ok" : "FAILED"} ${traceHash}: ${figures}, ${homes}, ${moves} moves finished, ${excusesText(excuses)}, faults: ${faults}`;
 }
 
 function homesOf({ home, moves }: Plan): number {

@@ -5,6 +5,7 @@ import type { ControlPlane } from "../../src/cluster/control-plane/control-plane
 import { seededRng } from "../../src/core/kernel/rng.ts";
 import { Tokens } from "../../src/db/tokens/tokens.ts";
 import { BACKUPS } from "./backups.ts";
+import type { ExcuseCounts } from "./checkers/excuses.ts";
 import type { History, Violation } from "./checkers/history.ts";
 import { Violations } from "./checkers/history.ts";
 import { Observer } from "./checkers/observer.ts";
@@ -46,6 +47,8 @@ export interface SimResult {
   readonly moves: number;
   readonly proofs: ProofCounts;
   readonly violations: readonly Violation[];
+  /** How many lost writes have excused a result, by the kind of the result. */
+  readonly excuses: ExcuseCounts;
   /** For people: what was broken, how to replay it, the last events per node. */
   readonly report: () => string;
   readonly plan: Plan;
@@ -384,6 +387,7 @@ class Run {
       moves: this.#moves.finished,
       proofs: this.#stability.counts,
       violations: list,
+      excuses: this.#violations.excuses.counts,
       report: () => this.#report(options, list, count),
       plan: this.#plan,
     };
@@ -397,6 +401,7 @@ class Run {
       ...(home ? [`home: ${JSON.stringify(home)}`] : []),
       ...(moves ? [`moves among ${moves.among.join(", ")}: ${JSON.stringify(this.#moves.stays)}`] : []),
       ...list.map(({ invariant, text }) => `- ${invariant}: ${text}`),
+      ...this.#violations.excuses.lines,
       this.#cluster.kernel.report(undefined, "the end"),
     ].join("\n");
   }

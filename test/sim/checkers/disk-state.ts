@@ -31,6 +31,8 @@ export interface Written {
   readonly everAt: Map<string, number>;
   /** No disk has it since a disk went back: it, and what it removed, may be gone or not. */
   lost: boolean;
+  /** The nodes that lost their copy of it, each with the time of the first loss. */
+  readonly lostAt: Map<string, number>;
 }
 
 /** A key's row on a disk, from some moment on. */

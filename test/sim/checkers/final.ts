@@ -63,7 +63,8 @@ function keptWrites(id: KeyId, nodes: readonly FinalNode[], ledger: Ledger, viol
     const missingAt = nodes.filter(({ explained }) => (explained.get(id)?.vector[entry.actor] ?? 0) < lastSeq(entry));
     const what = `${write.name} (${entry.stamp.reason}) of ${id}`;
     if (missingAt.length === nodes.length) {
-      if (!write.lost) violations.add("acknowledged is kept", `${what} is gone everywhere`);
+      if (!violations.excuses.forLost("write-gone", write))
+        violations.add("acknowledged is kept", `${what} is gone everywhere`);
       continue;
     }
     kept.push(write);

@@ -2,6 +2,7 @@ import type { DotKey, Op } from "../../../crdt/index.ts";
 import type { PartitionSeen } from "../../../src/replica/api.ts";
 import { isAuxRow, recordOfAuxRow } from "../../../src/replica/rows/aux-rows.ts";
 import type { RowKey } from "../../../src/storage/store.ts";
+import { Excuses } from "./excuses.ts";
 
 /** A promise that was not kept. */
 export interface Violation {
@@ -13,6 +14,8 @@ export interface Violation {
 /** Violations of one run, the first of them; more are only counted. */
 export class Violations {
   readonly list: Violation[] = [];
+  /** The results that a lost write explains. */
+  readonly excuses: Excuses = new Excuses();
   count = 0;
   onAdd: (violation: Violation) => void = () => {};
 

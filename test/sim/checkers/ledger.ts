@@ -129,13 +129,21 @@ export class Ledger implements DiskObserver {
       disk.vectors = vectorsOf(after, "vector");
     });
     for (const write of lacked) if (isCovered(disk.vectors, write)) disk.regainedMs.set(write, disk.setbackMs);
-    for (const write of disk.applied) if (!isCovered(disk.vectors, write)) this.#noteUndone(disk, write);
+    for (const write of [...disk.applied].filter((one) => !isCovered(disk.vectors, one))) {
+      this.#noteUndone(disk, write);
+      this.#noteLostCopy(node, write);
+    }
     this.#restored.add(node);
   }
 
   /** A member has gone for good. What it alone had is lost. */
   left(node: string): void {
     this.disks.losing(() => this.disks.leave(node));
+    for (const write of this.disk(node).applied) this.#noteLostCopy(node, write);
+  }
+
+  #noteLostCopy(node: string, { lostAt }: Written): void {
+    if (!lostAt.has(node)) lostAt.set(node, this.#nowMs());
   }
 
   /** The folder of a shard is about to be removed. */
@@ -252,6 +260,7 @@ export class Ledger implements DiskObserver {
       afterBits: (disk.appliedBits.get(id) ?? 0n) | bitOf({ index: siblings.length }),
       everAt: new Map(),
       lost: false,
+      lostAt: new Map(),
     };
     this.written.set(name, write);
     siblings.push(write);
