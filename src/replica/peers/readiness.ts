@@ -1,4 +1,3 @@
-import type { VersionVector } from "../../../crdt/index.ts";
 import type { NodeId } from "../../core/kernel/ids.ts";
 import type { Env } from "../../runtime/env/env.ts";
 import type { Partition } from "../rows/partitions.ts";
@@ -6,8 +5,8 @@ import type { OutboundPeer } from "../sync/outbound-peer.ts";
 import type { LocalState } from "../types/records.ts";
 import type { ReplicaSet } from "../types/replica-set.ts";
 import type { Ready } from "../types/status.ts";
-import { isStopped } from "../write/quarantine.ts";
 import { CatchUpProgress } from "./catch-up-progress.ts";
+import { CatchUpTarget } from "./catch-up-target.ts";
 import { NewOwnerBarrier } from "./new-owner-barrier.ts";
 
 // The readiness check of a replica, which keeps a restarted node from serving stale reads. Its catch-up target is
@@ -264,39 +263,5 @@ export class Readiness {
     this.#downSinceMs.set(node, sinceMs);
     if (this.peerReports.isAlive(node)) return nowMs - sinceMs >= DOWN_THOUGH_ALIVE_MS;
     return nowMs - sinceMs >= DOWN_MS || (shownAtStart === null && failedDials >= DIALS_UNTIL_DOWN);
-  }
-}
-
-/** A peer's vectors at a fixed moment, as far as this node hasn't reached them. Under continuous writes, there may
- *  never be a moment at which nothing is missing. But a node can always catch up with a past moment. */
-class CatchUpTarget {
-  readonly #peer: NodeId;
-  readonly #left: Map<Partition, VersionVector>;
-
-  constructor(peer: NodeId, partitions: readonly Partition[]) {
-    this.#peer = peer;
-    this.#left = new Map(
-      partitions.flatMap((partition) => {
-        const shown = partition.acks.get(peer);
-        return shown ? [[partition, shown.copy()]] : [];
-      }),
-    );
-  }
-
-  isReached(): boolean {
-    for (const [partition, vector] of this.#left) {
-      if (!partition.state.vector.reaches(vector) && !isStopped(partition)) return false;
-      this.#left.delete(partition);
-    }
-    return true;
-  }
-
-  /** To be called when the peer reports its vectors again. Its disk may have been rolled back, and then the rest may
-   *  exist nowhere. */
-  shownAnew(): void {
-    for (const [partition, vector] of this.#left) {
-      const shown = partition.acks.get(this.#peer);
-      if (shown && !shown.reaches(vector)) this.#left.set(partition, shown.copy());
-    }
   }
 }
