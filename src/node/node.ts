@@ -101,6 +101,8 @@ export interface NodeExtras {
   /** For simulations of long periods. No setting changes it. */
   readonly tuning?: Tuning;
   readonly raft?: Partial<RaftSettings>;
+  /** For simulations of upgrades: the newest feature level that the node supports. */
+  readonly levelKnown?: number;
   /** Reads the settings again from the file and the environment, and checks them. */
   readonly reread?: () => Values;
 }
@@ -425,6 +427,7 @@ function openPlane(config: Config, env: Env, parts: PlaneParts): Promise<Control
     gossipedAddress: (node) => peerAddressOf(memberList(), node as NodeId),
     neighbours: () => neighboursOf(memberList()),
     settings: { ...electionTimes(config.settings), ...extras.raft },
+    levelKnown: extras.levelKnown,
     onGone,
     onFailure: fail,
   });

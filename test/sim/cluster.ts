@@ -73,6 +73,12 @@ export interface WholeImage {
   readonly shards?: ReadonlyMap<string, StoreImage>;
 }
 
+/** What a process is started with, besides its configuration. */
+export interface Launch {
+  readonly env: Env;
+  readonly extras: NodeExtras;
+}
+
 /** A machine of the cluster, and the process on it, if any. */
 export interface SimMember {
   readonly spec: NodeSpec;
@@ -99,6 +105,8 @@ export class SimCluster {
   /** Called when a node has ended because it is no member any more. */
   onNodeLeft: (name: string) => void = () => {};
   onNodeStarted: (name: string, running: RunningNode) => void = () => {};
+  /** Each of these may change what a process is started with. */
+  readonly beforeStart: ((name: string, launch: Launch) => Launch)[] = [];
 
   constructor(options: SimClusterOptions) {
     this.#options = options;
@@ -191,7 +199,8 @@ export class SimCluster {
       ...(raft && { raft }),
       ...extras?.(env),
     };
-    startNode(more(this.config(name)), env, parts).then(
+    const launch = this.beforeStart.reduce<Launch>((last, change) => change(name, last), { env, extras: parts });
+    startNode(more(this.config(name)), launch.env, launch.extras).then(
       (running) => {
         if (!node.alive) return;
         member.running = running;

@@ -88,7 +88,7 @@ export class ControlPlane implements PlaneApi {
     this.#options = options;
     this.#openedMs = env.clock.monotonicMs();
     this.#ticker = new PeriodicTask(env, () => this.#tick());
-    this.#machine = new ControlMachine(env.sha256);
+    this.#machine = new ControlMachine(env.sha256, options.levelKnown);
     this.#configDrift = new ConfigDrift({
       config,
       sha256: env.sha256,
@@ -185,6 +185,7 @@ export class ControlPlane implements PlaneApi {
       config,
       env,
       partitionBits,
+      levelKnown: this.#options.levelKnown,
       neighbours,
       addresses,
       host: () => this.#raft,

@@ -89,7 +89,8 @@ export function foundingOf(
     instance,
     partitionBits,
     atMs,
-  }: { readonly instance: string; readonly partitionBits: number; readonly atMs: number },
+    levelKnown = LEVEL_KNOWN,
+  }: { readonly instance: string; readonly partitionBits: number; readonly atMs: number; readonly levelKnown?: number },
   sha256: Sha256,
 ): Uint8Array {
   const machine = new ControlMachine(sha256);
@@ -111,7 +112,7 @@ export function foundingOf(
       weight: 100,
       // Each member fills in its other details once it runs (`update-member`).
       addresses: { client: null, gossip: null, peer },
-      protocol: { min: 1, max: LEVEL_KNOWN },
+      protocol: { min: 1, max: levelKnown },
       instance: id === self ? instance : null,
     })),
   };

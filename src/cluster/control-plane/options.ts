@@ -35,6 +35,8 @@ export interface PlaneOptions {
   /** All other nodes that gossip knows. */
   readonly neighbours: () => readonly PeerTags[];
   readonly settings?: Partial<RaftSettings>;
+  /** The newest feature level that this node supports; `LEVEL_KNOWN` by default. */
+  readonly levelKnown?: number | undefined;
   /** Called when this node is no longer a member: it should hand over its remaining data and stop. */
   readonly onGone: (why: string) => void;
   /** Called when storage failed or a state was impossible: the process must stop (I13). */

@@ -23,6 +23,8 @@ export interface RaftMembershipOptions {
   readonly config: Config;
   readonly env: Env;
   readonly partitionBits: number;
+  /** The newest feature level that this node supports; `LEVEL_KNOWN` by default. */
+  readonly levelKnown?: number | undefined;
   readonly state: () => ControlState | null;
   /** The state that results from this node's log. It may be older than `state`. */
   readonly logged: () => ControlState | null;
@@ -114,9 +116,13 @@ export class RaftMembership {
     else if (this.#waitsForLongerLog(me)) this.why = LOG_BEHIND;
     else {
       this.why = null;
-      if (!isSame(me, this.#options.addresses() ?? me.addresses, this.#options.config.node.zone))
+      if (!isSame(me, this.#options.addresses() ?? me.addresses, this.#options.config.node.zone, this.#levelKnown))
         await this.#claim(instance, me);
     }
+  }
+
+  get #levelKnown(): number {
+    return this.#options.levelKnown ?? LEVEL_KNOWN;
   }
 
   get #self(): string {
@@ -207,7 +213,7 @@ export class RaftMembership {
     const data = foundingOf(
       { cluster, self: this.#self },
       plan.founders,
-      { instance, partitionBits, atMs },
+      { instance, partitionBits, atMs, levelKnown: this.#levelKnown },
       env.sha256,
     );
     env.log.info("cluster.founded", { founders: plan.founders.map(({ id }) => id).join(" ") });
@@ -289,7 +295,7 @@ export class RaftMembership {
       member: this.#self,
       instance,
       addresses,
-      protocol: { min: 1, max: LEVEL_KNOWN },
+      protocol: { min: 1, max: this.#levelKnown },
       weight,
       zone: this.#options.config.node.zone,
       by: this.#self,
@@ -324,12 +330,13 @@ function isSame(
   { addresses, protocol, zone }: Readonly<Member>,
   ownAddresses: Member["addresses"],
   myZone: string,
+  levelKnown: number,
 ): boolean {
   return (
     zone === myZone &&
     addresses.client === ownAddresses.client &&
     addresses.gossip === ownAddresses.gossip &&
     addresses.peer === ownAddresses.peer &&
-    protocol.max === LEVEL_KNOWN
+    protocol.max === levelKnown
   );
 }
