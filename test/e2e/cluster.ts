@@ -204,7 +204,7 @@ ${this.#options.extra ?? ""}`;
     await until("all ready", () => this.every(async ({ url }) => (await fetch(`${url}/health/ready`)).ok), ANSWER_MS);
   }
 
-  /** Before that a new cluster refuses what not all members might be able to read. */
+  /** Waits until each node has the agreed state. Until then, a node of a new cluster refuses requests for data. */
   async founded(): Promise<void> {
     const isFounded = async ({ url }: RealNode): Promise<boolean> => {
       const response = await fetch(`${url}/cluster/upgrade`);

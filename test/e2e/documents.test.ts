@@ -27,6 +27,7 @@ beforeAll(async () => {
   writeFileSync(keyFile, `patients ${Buffer.alloc(32, 7).toString("base64")}\n`);
   cluster = await RealCluster.make(["eu", "us"], `[security]\nkey_file = "${keyFile}"\n`);
   await Promise.all([cluster.start("eu"), cluster.start("us")]);
+  await cluster.founded();
 });
 afterAll(async () => {
   for (const provider of providers) provider.destroy();

@@ -19,6 +19,7 @@ describe.skipIf(lacking)("wrong wall clocks under load (skipped without libfaket
     cluster = await RealCluster.make(["eu", "us", "ap"]);
     for (const node of cluster.nodes) setClock(node, "+0");
     await Promise.all(cluster.nodes.map(({ name }) => cluster.start(name, clockOf(cluster.node(name)))));
+    await cluster.founded();
   });
   afterAll(() => cluster.stopAll());
 

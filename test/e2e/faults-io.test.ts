@@ -18,6 +18,7 @@ describe.skipIf(lacking)("input/output errors under load (skipped without Linux 
     cluster = await RealCluster.make(["eu", "us", "ap"]);
     execFileSync("cc", ["-shared", "-fPIC", "-O2", "-Wall", "-Werror", "-o", library(), SOURCE, "-ldl"]);
     await Promise.all(cluster.nodes.map(startOnSoundDisk));
+    await cluster.founded();
   });
   afterAll(() => cluster.stopAll());
 

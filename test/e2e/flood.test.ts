@@ -23,6 +23,7 @@ beforeAll(async () => {
   cluster = await RealCluster.make(NAMES, { secured: false });
   await Promise.all(NAMES.map((name) => cluster.start(name, { STARLING_GOSSIP_PROFILE: "lan" })));
   await until("all alive for all", () => cluster.every(seesAllAlive), 30_000);
+  await cluster.founded();
 });
 afterAll(() => cluster?.stopAll());
 

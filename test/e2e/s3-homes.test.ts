@@ -35,6 +35,7 @@ async function startWithS3(cluster: RealCluster, more = (_: string): Record<stri
   const ports = await freePorts(names.length);
   const addressOf = (name: string): string => `127.0.0.1:${ports[names.indexOf(name)]}`;
   await Promise.all(names.map((name) => cluster.start(name, { ...more(name), STARLING_S3_BIND: addressOf(name) })));
+  await cluster.founded();
   return (name: string): Access => ({ url: `http://${addressOf(name)}`, id: "any", secret: "any", home: cluster.dir });
 }
 

@@ -42,6 +42,7 @@ describe.skipIf(!hasSerf)("a pool of serf agents and nodes, encrypted (skipped w
     await cluster.start("us", { ...env, STARLING_CLUSTER_SEEDS: agents.address("s2") });
     await agents.start("s3", [gossipOf("us")]);
     await cluster.start("ap", { ...env, STARLING_CLUSTER_SEEDS: gossipOf("eu") });
+    await cluster.founded();
   });
   afterAll(async () => {
     await cluster?.stopAll();

@@ -246,8 +246,15 @@ export class SimCluster {
     return observedDisk(node, observerOf ?? ((folder) => (folder === DATA_DIR ? observer : undefined)));
   }
 
-  /** Starts all that don't run, and waits until they are up. */
+  /** Starts all nodes that don't run, and waits until each has the agreed state, without which it refuses requests for data. */
   async startAll(withinMs = 20_000): Promise<void> {
+    await this.startProcesses(withinMs);
+    const hasState = (name: string): boolean => this.member(name).running?.plane.state !== null;
+    await this.until(() => this.names.every(hasState), withinMs, "all have the agreed state");
+  }
+
+  /** Starts all nodes that don't run, and waits only until they are up. */
+  async startProcesses(withinMs = 20_000): Promise<void> {
     const { names } = this;
     for (const name of names) if (!this.isAlive(name)) this.start(name);
     await this.until(() => names.every((name) => this.member(name).running !== null), withinMs, "all are up");

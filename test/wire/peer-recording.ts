@@ -91,7 +91,7 @@ function recordLink(stream: Stream, sent: Sent[]): void {
     });
 }
 
-/** Founds a cluster, writes, agrees on a policy, has a conflict across a cut, and refills a node that has lost its disk. */
+/** Founds a cluster, writes, agrees on a policy, has a conflict across a cut, refills a node that has lost its disk, and restarts it. */
 async function useCluster(cluster: SimCluster): Promise<void> {
   const { kernel } = cluster;
   const send = async (second: number, name: string, method: string, path: string, json?: unknown): Promise<void> => {
@@ -119,8 +119,13 @@ async function useCluster(cluster: SimCluster): Promise<void> {
   cluster.wipe("ap");
   await until(50);
   await cluster.startAll();
-  // The node has no data yet, and passes this read on.
-  await send(50.3, "ap", "GET", "/v1/kv/shop/hits");
   await until(65);
+  await cluster.stop("ap");
+  await send(66, "eu", "PUT", "/v1/kv/shop/colour", "black");
+  await until(70);
+  await cluster.startAll();
+  // The node hasn't caught up yet, and forwards this read.
+  await send(70.2, "ap", "GET", "/v1/kv/shop/hits");
+  await until(75);
   await cluster.converged();
 }

@@ -8,8 +8,8 @@ import { makeLog } from "../../runtime/logging/log.ts";
 import { printNotes } from "../output/output.ts";
 import { DEV_CLUSTER_NAME, DEV_HOST, type DevPlan } from "./dev-plan.ts";
 
-// Bootstraps a new dev cluster before its nodes start. Nodes that bootstrap a cluster by themselves serve clients meanwhile (I10), but
-// only with the features of level 1. A script that starts a dev cluster sends its first requests in exactly that second.
+// Bootstraps a new dev cluster before its nodes start. Nodes that bootstrap a cluster by themselves refuse requests for data
+// meanwhile. A script that starts a dev cluster sends its first requests in exactly that second.
 
 export async function bootstrapDevCluster({ clusterId, salt, nodes }: DevPlan): Promise<void> {
   const log = makeLog({ level: "error", format: "json" }, { write: (line) => printNotes([line.trimEnd()]) });

@@ -156,13 +156,15 @@ export function isSame(a: readonly Owner[], b: readonly Owner[]): boolean {
   return text(a) === text(b);
 }
 
-/** Why this node must not serve requests for data; null if it may. A draining node still has all data. Without a state a node can't
- *  know where buckets live, so only a node that bootstraps its cluster alone, or a node of a dev cluster, serves before it has one. */
-function whyNotServing(state: ControlState | null, self: NodeId, { start, name }: ClusterConfig): string | null {
-  if (state === null)
-    return start.kind === "alone" || (start.kind === "owners" && !start.mayBeLost)
-      ? null
-      : "this node is waiting for contact with its cluster";
+/** Why this node must not serve requests for data; null if it may. A draining node still has all data. Without a state, a node
+ *  knows neither where buckets live nor the feature level, and a replaced disk looks like a first start. So only a node that
+ *  bootstraps its cluster alone serves before it has a state. */
+function whyNotServing(state: ControlState | null, self: NodeId, cluster: ClusterConfig): string | null {
+  const { start, name, owners } = cluster;
+  if (state === null) {
+    const isAlone = start.kind === "alone" || (start.kind === "owners" && owners.length === 1);
+    return isAlone ? null : "this node is waiting for contact with its cluster";
+  }
   if (start.kind === "follower")
     return state.followers.get(self)?.version === start.version
       ? null

@@ -88,7 +88,7 @@ function sharedWith(
   return { plan: alike.shared ? { ...plan, adds: withWaiting(plan.adds, alike.shared) } : plan, alike };
 }
 
-/** A node that has no agreed state yet, such as an emptied one, plans at level 1. But a share has an id only if the
+/** A node whose agreed state is from before an upgrade plans at the earlier level. But a share has an id only if the
  *  cluster has the feature `valueIds`, which came after `duplicates`. Without `alike`, only this node's receipt would
  *  say how to undo a duplicate, and the request would count twice if this node lost its disk. */
 function changesShareWithId({ adds }: Plan): boolean {

@@ -230,11 +230,7 @@ function startOf(values: Values, isLost: boolean, isMember: boolean): ClusterSta
   const count = values["cluster.bootstrap_expect"] ?? 1;
   const owners = values["cluster.owners"];
   // Nodes that bootstrap together first ask each other whether a cluster exists.
-  if (owners !== null && (owners.length > 1 || !isLost)) {
-    // A replaced disk looks like a first start, and only a dev cluster may risk a write outside its home.
-    const mayBeLost = isLost || (owners.length > 1 && !values["dev.enabled"]);
-    return { kind: "owners", ...(mayBeLost && { mayBeLost }) };
-  }
+  if (owners !== null && (owners.length > 1 || !isLost)) return { kind: "owners" };
   if (count > 1) return { kind: "expect", count };
   return { kind: isLost || isMember ? "joined" : "alone" };
 }

@@ -110,9 +110,8 @@ export interface ClusterConfig {
 export type ClusterStart =
   /** The node bootstraps a cluster alone. */
   | { readonly kind: "alone" }
-  /** The configured owners bootstrap the cluster together. `mayBeLost`: they may have done so before this node lost its data directory,
-   *  so it serves nothing until it has their state. */
-  | { readonly kind: "owners"; readonly mayBeLost?: true }
+  /** The configured owners bootstrap the cluster together. */
+  | { readonly kind: "owners" }
   /** This number of nodes that gossip with each other bootstrap the cluster together. */
   | { readonly kind: "expect"; readonly count: number }
   /** `starling join`: a member let the node in. */

@@ -59,7 +59,7 @@ describe("the founding", () => {
     }),
   );
 
-  it("waits for more than half of the other owners, in whatever order they start; data doesn't", () =>
+  it("waits for more than half of the other owners, in whatever order they start, and accepts no write meanwhile", () =>
     inCluster(2, async (cluster) => {
       cluster.start("ap");
       cluster.start("eu");
@@ -67,7 +67,7 @@ describe("the founding", () => {
       await cluster.kernel.sleep(30_000);
       expect(planeOf(cluster, "ap").state).toBeNull();
       expect(planeOf(cluster, "ap").waitsFor).toMatch(/waiting for .*us/);
-      expect(await put(cluster, "ap", "k")).toBe(204);
+      expect(await put(cluster, "ap", "k")).toBe(503);
       cluster.start("us");
       await voters(cluster, 3);
     }));

@@ -11,10 +11,11 @@ import { get, inCluster, planeOf, put, startOne } from "./clusters.ts";
 
 const SETTINGS = `cluster = { id = "c", salt = "${"0".repeat(32)}", owners = ["n1/local", "n2/local"] }`;
 
-function asConfigured(config: Config): Config {
-  const file = { path: "starling.toml", text: SETTINGS };
+function asConfigured(isDev: boolean): (config: Config) => Config {
+  const file = { path: "starling.toml", text: `${SETTINGS}\ndev = { enabled = ${isDev} }` };
   const { values } = resolveSettings({ file, environment: new Map(), flags: new Map() });
-  return { ...config, cluster: { ...config.cluster, start: makeConfig(values, null).cluster.start } };
+  const { start } = makeConfig(values, null).cluster;
+  return (config) => ({ ...config, dev: isDev, cluster: { ...config.cluster, start } });
 }
 
 async function expectNoWrite(cluster: SimCluster, name: string): Promise<void> {
@@ -29,7 +30,11 @@ async function expectNoWrite(cluster: SimCluster, name: string): Promise<void> {
   expect(cluster.replica(name).status().writes).toBe(0);
 }
 
-it("a node with a new disk that reaches nobody takes no write, also after another start", () =>
+it.each([
+  ["in production", { config: asConfigured(false) }],
+  ["in dev mode", { config: asConfigured(true) }],
+  ["with the simulator's own settings", {}],
+])("%s, a node with a new disk that reaches nobody accepts no write, also after a restart", (_, options) =>
   inCluster(
     1,
     async (cluster) => {
@@ -51,8 +56,9 @@ it("a node with a new disk that reaches nobody takes no write, also after anothe
       expect([await put(cluster, "us", "k"), await get(cluster, "us", "old")]).toEqual([204, 200]);
       expect(await cluster.replica("us").buckets()).toEqual([]);
     },
-    { config: asConfigured },
-  ));
+    options,
+  ),
+);
 
 it("a first start says for whom it waits, and from the founding on data needs no quorum", () =>
   inCluster(
@@ -66,5 +72,5 @@ it("a first start says for whom it waits, and from the founding on data needs no
       await startOne(cluster, "us");
       expect(await put(cluster, "us", "k")).toBe(204);
     },
-    { config: asConfigured },
+    { config: asConfigured(false) },
   ));

@@ -22,7 +22,7 @@ describe("how a node comes to its cluster", () => {
 
   test("owners, a number of founders, itself alone", () => {
     const owners = `${named}owners = ["n1/local", "n2/local"]`;
-    expect(config(owners).cluster.start).toEqual({ kind: "owners", mayBeLost: true });
+    expect(config(owners).cluster.start).toEqual({ kind: "owners" });
     expect(config(owners, { STARLING_DEV_ENABLED: "true" }).cluster.start).toEqual({ kind: "owners" });
     expect(config(`${named}bootstrap_expect = 3\nseeds = ["10.0.0.1:7002"]`).cluster.start).toEqual({
       kind: "expect",
@@ -82,7 +82,7 @@ describe("how a node comes to its cluster", () => {
     const start = (text: string) => makeConfig(resolve(`${named}${text}`).values, null, true).cluster.start;
     expect(start("")).toEqual({ kind: "joined" });
     expect(start('owners = ["n1/local"]')).toEqual({ kind: "joined" });
-    expect(start('owners = ["n1/local", "n2/local"]')).toEqual({ kind: "owners", mayBeLost: true });
+    expect(start('owners = ["n1/local", "n2/local"]')).toEqual({ kind: "owners" });
     expect(start("bootstrap_expect = 3")).toEqual({ kind: "expect", count: 3 });
   });
 

@@ -14,6 +14,11 @@ interface Stranger {
 
 withRealLayout();
 
+/** Three of four owners can bootstrap the cluster. */
+const MEMBERS = ["ap", "eu", "us"];
+const STRANGER = "za";
+const NODES = [...MEMBERS, STRANGER].map((name) => ({ name, region: name }));
+
 const STRANGERS: Record<string, Stranger> = {
   "another cluster id": {
     change: { id: "another-cluster" },
@@ -42,30 +47,33 @@ describe("a peer that has", () => {
   for (const [what, { change, tuning = {}, reason }] of Object.entries(STRANGERS))
     it(`${what} is refused at the first frame, with the reason in log and status; nothing goes over`, async () => {
       const lines: LogLine[] = [];
-      const tuned = (name: string): Tuning => (name === "ap" ? tuning : {});
-      const cluster = new SimCluster({ seed: 21, onLog: (line) => lines.push(line), tuning: tuned });
+      const tuned = (name: string): Tuning => (name === STRANGER ? tuning : {});
+      const cluster = new SimCluster({ seed: 21, nodes: NODES, onLog: (line) => lines.push(line), tuning: tuned });
       await cluster.kernel.run(async () => {
-        cluster.start("eu");
-        cluster.start("us");
-        cluster.start("ap", (config) => ({ ...config, cluster: { ...config.cluster, ...change } }));
-        await cluster.startAll();
+        cluster.start(STRANGER, (config) => ({ ...config, cluster: { ...config.cluster, ...change } }));
+        await cluster.startProcesses();
+        const isFounded = (): boolean => MEMBERS.every((name) => cluster.member(name).running?.plane.state);
+        await cluster.until(isFounded, 20_000, "the members have the agreed state");
         for (const name of cluster.names) {
           const headers = { "content-type": "application/json" };
-          await cluster.request(name, { method: "PUT", path: `/v1/kv/b/${name}`, headers, body: "1" });
+          const put = await cluster.request(name, { method: "PUT", path: `/v1/kv/b/${name}`, headers, body: "1" });
+          expect(put.status).toBe(name === STRANGER ? 503 : 204);
         }
         await cluster.kernel.sleep(10_000);
         const statusOf = async (name: string): Promise<SyncStatus> =>
           (await cluster.getJson(name, "/cluster/sync/status")) as SyncStatus;
-        const stranger = await statusOf("ap");
-        expect(stranger.records).toBe(1);
+        const stranger = await statusOf(STRANGER);
+        expect(stranger.records).toBe(0);
         for (const peer of stranger.peers) {
           expect(peer.link).toBe("refused");
           expect(peer.reason).toMatch(reason);
         }
-        for (const name of ["eu", "us"]) {
+        for (const name of MEMBERS) {
           const { records, peers } = await statusOf(name);
-          expect(records).toBe(2);
-          expect(Object.fromEntries(peers.map(({ node, link }) => [node, link]))).toMatchObject({ ap: "refused" });
+          expect(records).toBe(3);
+          expect(Object.fromEntries(peers.map(({ node, link }) => [node, link]))).toMatchObject({
+            [STRANGER]: "refused",
+          });
           const refused = lines.filter(({ node, event }) => node === name && event === "peer.refused");
           expect(refused.length).toBeGreaterThan(0);
           for (const { level, fields } of refused) {

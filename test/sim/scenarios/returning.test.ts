@@ -193,6 +193,8 @@ describe("nobody waits for what nobody can know", () => {
       expect(Math.max(...together)).toBeLessThan(500);
 
       for (const name of cluster.names) cluster.crash(name);
+      // Gossip that is still on its way would report its sender as alive.
+      await cluster.kernel.sleep(500);
       cluster.start("us");
       expect(await firstAnswerMs(cluster, "us")).toBeLessThan(4_000);
       await cluster.startAll();
