@@ -104,7 +104,6 @@ class Run {
   readonly #lines = new SessionLines(() =>
     this.#replicas.all.flatMap(({ ledger }) => [...ledger.written.values()].map(({ entry }) => entry.actor)),
   );
-  #hasHome = false;
 
   constructor(plan: Plan, onEvent: ((event: TraceEvent) => void) | undefined) {
     this.#plan = plan;
@@ -129,11 +128,6 @@ class Run {
       }),
       config: (config) => ({
         ...config,
-        // As nodes start outside dev mode. Without homes they take writes before the founding, which the checkers then cover, too.
-        ...(this.#hasHome &&
-          config.cluster.start.kind === "owners" && {
-            cluster: { ...config.cluster, start: { kind: "owners", mayBeLost: true } },
-          }),
         ...(hasBackups && { settings: { ...config.settings, "backup.to": BACKUPS, "backup.every": BACKUP_MS } }),
         gossip: { ...config.gossip, profile: PROFILES[plan.pace.gossip] },
         replication: { ...config.replication, syncIntervalMs: plan.pace.syncIntervalMs, historyMs: plan.historyMs },
@@ -199,7 +193,6 @@ class Run {
     await (home || pastRuns > 0 ? founded(this.#cluster) : this.#cluster.startAll());
     for (const [name, settings] of this.#replicas.homes)
       if (name !== SUCCESSOR) await setHome(this.#cluster, name, settings);
-    this.#hasHome = home !== null;
     if (pastRuns > 0) await age(this.#cluster, pastOf(this.#plan));
     const token = this.#plan.isSecured ? await this.#makeToken() : null;
     await this.#customers.prepare(kernel.nowMs);
