@@ -1,6 +1,6 @@
-import { existsSync, readFileSync } from "node:fs";
 import fc from "fast-check";
 import { afterAll, afterEach } from "vitest";
+import { cpuMsWithChildren } from "./cpu-times.ts";
 import { IS_FULL_RUN, SEED } from "./seed.ts";
 import { isolateFromAws } from "./without-aws.ts";
 
@@ -18,17 +18,8 @@ afterEach(({ task }) => {
   error.message += `\nRepeat with: TEST_SEED=${SEED} ${IS_FULL_RUN ? "TEST_ALL=1 " : ""}npx vitest run ${task.file.name}`;
 });
 
-/** The CPU time of this process and of its children that have ended. Only Linux reports that of children. */
-function cpuMs(): number {
-  const { user, system } = process.cpuUsage();
-  const stat = existsSync("/proc/self/stat") ? readFileSync("/proc/self/stat", "utf8") : "";
-  // After the program's name, fields 14 and 15 are cutime and cstime, in ticks of 10 ms.
-  const [childUser = 0, childSystem = 0] = (stat.split(") ").at(-1) ?? "").split(" ").slice(13, 15).map(Number);
-  return (user + system) / 1000 + 10 * (childUser + childSystem);
-}
-
-const before = cpuMs();
+const before = cpuMsWithChildren();
 // biome-ignore lint/correctness/noEmptyPattern: vitest requires a pattern as the first parameter
 afterAll(({}, file) => {
-  Object.assign(file.meta, { cpuMs: cpuMs() - before });
+  Object.assign(file.meta, { cpuMs: cpuMsWithChildren() - before });
 });

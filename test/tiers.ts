@@ -72,7 +72,7 @@ const files = (...names: readonly string[]): string[] => names.map((name) => `te
 export const QUICK: readonly string[] = files("tidy", ...new Set(Object.values(QUICK_BY_FOLDER).flat()));
 
 /** Tests that start processes, or use the machine's sockets and disks. Each file gets a process of its own. */
-export const ISOLATED: readonly string[] = files("{e2e,mutants,fuzz,storage,runtime/env}/**/*");
+export const ISOLATED: readonly string[] = files("{e2e,mutants,fuzz,hunt,storage,runtime/env}/**/*");
 
 /** Tests that need the machine for themselves. One counts how much load a node bears. The other adds and removes network interfaces,
  *  at which Chromium ends the requests of all its pages with ERR_NETWORK_CHANGED. */
