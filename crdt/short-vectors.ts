@@ -1,8 +1,8 @@
 import { InputError } from "../src/core/kernel/assert.ts";
-import { equalBytes, Reader, Writer } from "../src/core/kernel/bytes.ts";
+import { concatBytes, equalBytes, Reader, Writer } from "../src/core/kernel/bytes.ts";
 import { type ActorId, parseActorId } from "../src/core/kernel/ids.ts";
 import type { ActorIndex } from "./actor-index.ts";
-import { VECTOR_DIGEST_BYTES } from "./vector-digest.ts";
+import { hashOfActor, VECTOR_DIGEST_BYTES, VectorDigest } from "./vector-digest.ts";
 import { VersionVector } from "./version-vector.ts";
 
 // Short vectors: how nodes exchange version vectors in a size that doesn't depend on the cluster's age.
@@ -163,6 +163,33 @@ export class ShortVectors {
       }
     const listed = this.listedOf(index, at);
     return isExact(listed) ? listed : null;
+  }
+
+  /** The join of each vector with the one at the same position of `other`. Null unless both leave out the same runs with
+   *  the same seqs. */
+  join(other: ShortVectors): ShortVectors | null {
+    if (JSON.stringify(this.cutoffs) !== JSON.stringify(other.cutoffs)) return null;
+    const listed = new Map(this.listed);
+    for (const [actor, seqs] of other.listed) {
+      const higher = seqs.map((seq, at) => Math.max(seq, this.listed.get(actor)?.[at] ?? 0));
+      listed.set(actor, higher);
+    }
+    const digests = this.#digestsWith(listed);
+    const isEqual = equalBytes(concatBytes(digests), concatBytes(other.#digestsWith(listed)));
+    return isEqual ? new ShortVectors(this.cutoffs, listed, digests) : null;
+  }
+
+  /** The digests that the vectors would have with these seqs of the listed runs. */
+  #digestsWith(listed: ShortVectors["listed"]): Uint8Array[] {
+    const digests = this.digests.map((bytes) => VectorDigest.from(bytes));
+    for (const [actor, seqs] of listed) {
+      const [low, high] = hashOfActor(actor);
+      for (const [at, digest] of digests.entries()) {
+        digest.add(low, high, this.listed.get(actor)?.[at] ?? 0, -1);
+        digest.add(low, high, seqs[at] as number);
+      }
+    }
+    return digests.map((digest) => digest.bytes());
   }
 
   encode(): Uint8Array {

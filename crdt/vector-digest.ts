@@ -21,6 +21,15 @@ export class VectorDigest {
   #low = 0;
   #high = 0;
 
+  /** The inverse of `bytes`. */
+  static from(bytes: Uint8Array): VectorDigest {
+    const digest = new VectorDigest();
+    const view = new DataView(bytes.buffer, bytes.byteOffset, VECTOR_DIGEST_BYTES);
+    digest.#low = view.getInt32(0, true);
+    digest.#high = view.getInt32(4, true);
+    return digest;
+  }
+
   /** Adds an entry, given by the two halves of its actor's hash, or takes it out again. A seq of 0 is no entry. */
   add(actorLow: number, actorHigh: number, seq: number, sign: 1 | -1 = 1): void {
     if (seq === 0) return;

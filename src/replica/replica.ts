@@ -31,7 +31,7 @@ import { FollowerRpc } from "./peers/follower-rpc.ts";
 import type { FollowerSync } from "./peers/follower-sync.ts";
 import { probeOwners } from "./peers/owner-probe.ts";
 import type { Peers } from "./peers/peers.ts";
-import { Readiness } from "./peers/readiness.ts";
+import type { Readiness } from "./peers/readiness.ts";
 import { BucketCounts } from "./read/bucket-counts.ts";
 import { ChangedKeys } from "./read/changed-keys.ts";
 import { DocumentStore } from "./read/documents.ts";
@@ -53,7 +53,7 @@ import type { BadEntry } from "./types/status.ts";
 import { isSummary } from "./types/vector-summary.ts";
 import type { Watermarks } from "./watermarks/watermarks.ts";
 import type { OfNode, Parts, ReplicaOptions } from "./wiring.ts";
-import { connectReadiness, followerSyncOf, makeParts, openStored } from "./wiring.ts";
+import { followerSyncOf, makeParts, makeReadiness, openStored } from "./wiring.ts";
 import type { Published } from "./write/pipeline.ts";
 import { badEntriesOf } from "./write/quarantine.ts";
 
@@ -150,16 +150,7 @@ export class Replica implements ReplicaApi {
       others,
       owners: this.owners,
     });
-    this.readiness = new Readiness({
-      env: options.env,
-      peers: () => parts.peers.nearestFirst(),
-      partitions,
-      owners: this.owners,
-      localState: this,
-      isPushedBy: (node) => parts.peers.peerListener.isCalledBy(node, "delta"),
-      snapshotAtMs: () => parts.catchUp.snapshotAtMs,
-    });
-    connectReadiness(options, parts, this.readiness);
+    this.readiness = makeReadiness(options, parts, this);
     this.followerSync = followerSyncOf(options, parts, this.readiness);
     this.followerRpc = new FollowerRpc(this);
     parts.peers.peerListener.onCaller = ({ node, traffic }) => {

@@ -66,7 +66,8 @@ export function statusOf(sources: StatusSources): ReplicaStatus {
     damagedLeaves: p.damaged.size,
     isBeyondHealing: isBeyondHealing(p),
   }));
-  const { ready, warning } = readiness.check();
+  const { ready } = readiness.check();
+  const { warning } = readiness.check(true);
   const { failed } = pipeline;
   const remaining = catchUp.status();
   const progress = ready && !remaining ? undefined : readiness.progress.text(remaining);

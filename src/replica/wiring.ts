@@ -22,20 +22,22 @@ import { DiskSpaceMonitor } from "./limits/disk-space.ts";
 import { Durability } from "./peers/durability.ts";
 import { FollowerSync } from "./peers/follower-sync.ts";
 import { Peers, type PeersOptions } from "./peers/peers.ts";
-import type { Readiness } from "./peers/readiness.ts";
+import { Readiness } from "./peers/readiness.ts";
+import { SnapshotBarrier } from "./peers/snapshot-barrier.ts";
 import { RowReader } from "./read/reader.ts";
 import { LossAcceptance } from "./repair/accept-loss.ts";
 import { recoverDigests } from "./repair/digest-recovery.ts";
 import { LogRepair, loadRepairing } from "./repair/log-repair.ts";
-import { MerkleRepair } from "./repair/merkle-repair.ts";
+import { MerkleRepair, type MerkleRepairOptions } from "./repair/merkle-repair.ts";
 import { KeyReservations } from "./reservations/key-reservations.ts";
 import type { Partition } from "./rows/partitions.ts";
 import { CatchUp } from "./snapshot/catch-up.ts";
 import { SnapshotServer } from "./snapshot/server.ts";
+import { SnapshotTarget } from "./snapshot/target.ts";
 import { type SnapshotSizes, snapshotSizes } from "./sync/snapshot-reader.ts";
 import { VectorExchange } from "./sync/vector-exchange.ts";
 import { WanCompression } from "./sync/wan-compression.ts";
-import type { PeerHint } from "./types/records.ts";
+import type { LocalState, PeerHint } from "./types/records.ts";
 import type { ReplicaSet } from "./types/replica-set.ts";
 import type { CacheReads, PeerSync } from "./types/status.ts";
 import { ignoreTransient } from "./types/transient-errors.ts";
@@ -116,6 +118,7 @@ export interface Parts {
   readonly store: Store;
   readonly catchUp: CatchUp;
   readonly snapshots: SnapshotServer;
+  readonly snapshotBarrier: SnapshotBarrier;
   readonly retention: LogRetention;
   readonly room: DiskSpaceMonitor;
   readonly reader: RowReader;
@@ -143,12 +146,22 @@ function ofNodeIn({ shard, env, config, owners }: ReplicaOptions): OfNode {
   };
 }
 
-/** Connects the parts with the replica's readiness, which is made after them. */
-export function connectReadiness(
-  { shard, store }: ReplicaOptions,
-  { ofNode, expiryHorizon, expiryFilter, catchUp, peers, escrow }: Parts,
-  readiness: Readiness,
-): void {
+/** Makes the replica's readiness, and connects it with the parts. */
+export function makeReadiness(
+  { env, owners, shard, store }: ReplicaOptions,
+  { ofNode, expiryHorizon, expiryFilter, catchUp, snapshotBarrier, peers, escrow }: Parts,
+  localState: LocalState,
+): Readiness {
+  const readiness = new Readiness({
+    env,
+    peers: () => peers.nearestFirst(),
+    partitions: peers.partitions,
+    owners,
+    localState,
+    isPushedBy: (node) => peers.peerListener.isCalledBy(node, "delta"),
+    snapshotAtMs: () => catchUp.snapshotAtMs,
+    snapshotBarrier,
+  });
   const mayHaveExpiries = watchEnds(store, expiryFilter);
   readiness.isClockUnchecked = () =>
     ofNode.clockCheck.isPending && (mayHaveExpiries() || catchUp.snapshotAtMs !== null);
@@ -156,6 +169,7 @@ export function connectReadiness(
   escrow.exchange.isReady = () => readiness.check().ready;
   expiryHorizon.isAlive = (node) => readiness.peerReports.isAlive(node);
   if (!shard) ofNode.clockCheck.reachablePeers = () => readiness.reachablePeers();
+  return readiness;
 }
 
 /** Null unless this node is a follower. */
@@ -217,6 +231,28 @@ function foldScheduleOf(
   return new FoldSchedule({ actors, owners, earliestNowMs, tuning: { ...FOLD_TUNING, ...tuning?.folding } });
 }
 
+function makeSnapshotParts(
+  options: MerkleRepairOptions & { readonly owners: ReplicaSet },
+  repair: MerkleRepair,
+  { config, saved, peers }: { readonly config: Config; readonly saved: StoreState; readonly peers: () => Peers },
+): Pick<Parts, "snapshots" | "catchUp" | "snapshotBarrier"> {
+  const { env, owners, partitions } = options;
+  const target = new SnapshotTarget({ ...options, settings: saved.settings });
+  const isNear = (node: NodeId): boolean => owners.regions.get(node) === config.node.region;
+  const nearestFirst = () => [...peers().nearestFirst(), ...peers().formerHolders.sources];
+  return {
+    snapshots: new SnapshotServer({ ...options, target }, repair),
+    catchUp: new CatchUp({ ...options, target, nearestFirst, isNear }, repair),
+    snapshotBarrier: new SnapshotBarrier({
+      clock: env.clock,
+      partitions,
+      target,
+      peers: () => peers().outgoing,
+      isOffered: () => peers().formerHolders.sources.length > 0,
+    }),
+  };
+}
+
 /** Makes the parts of a replica and connects them. Everything that changes data goes through the one pipeline. */
 export function makeParts(
   options: ReplicaOptions,
@@ -269,10 +305,8 @@ export function makeParts(
   };
   const repair: MerkleRepair = new MerkleRepair(repairOptions);
   const lossAcceptance = new LossAcceptance(repairOptions, repair);
-  const snapshots = new SnapshotServer(repairOptions, repair);
-  const isNear = (node: NodeId): boolean => owners.regions.get(node) === config.node.region;
-  const nearestFirst = () => [...peers.nearestFirst(), ...peers.formerHolders.sources];
-  const catchUp = new CatchUp({ ...repairOptions, nearestFirst, isNear }, repair);
+  const forSnapshots = makeSnapshotParts({ ...repairOptions, owners }, repair, { config, saved, peers: () => peers });
+  const { catchUp, snapshots } = forSnapshots;
   const retention = new LogRetention({ ...repairOptions, replication, owners, room }, repair);
   const served = { store, waiting, partitions, layout, wanCompression, dialer, pipeline, repair, catchUp, vectors };
   const peers: Peers = makePeers(options, { ...served, snapshots }, { ...events, timestamper, waiters });
@@ -289,7 +323,7 @@ export function makeParts(
   const reservations = new KeyReservations({ env, owners, pipeline, reader, waiting, peers });
   const times = { expiryHorizon, earliestNowMs, timestamper };
   const seen = { ignoredCounts, escrow, reader, waiting, durability, expiryFilter, store, logRepair, lossAcceptance };
-  return { ...seen, ...times, gc, pipeline, room, repair, catchUp, snapshots, retention, peers, reservations, ofNode };
+  return { ...seen, ...times, ...forSnapshots, gc, pipeline, room, repair, retention, peers, reservations, ofNode };
 }
 
 export interface LoadedReplica {

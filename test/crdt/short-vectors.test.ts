@@ -43,6 +43,18 @@ describe("the short form of vectors", () => {
     for (const base of [behind, vectorOf(history(400))]) expect(send(sent, base)?.entries()).toEqual(sent.entries());
   });
 
+  it("is joined with another short form, unless the two differ in an earlier run", () => {
+    const entries = history(300);
+    const raised = (at: number) => vectorOf(entries.map(([actor, seq], i) => [actor, i === at ? seq + 5 : seq]));
+    const short = (vector: VersionVector) =>
+      ShortVectors.decode(ShortVectors.of(new ActorIndex(), [vector], OWNERS).encode());
+    const both = raised(299);
+    both.join(raised(297));
+    const joined = short(raised(299)).join(short(raised(297)));
+    expect(joined?.expand(new ActorIndex(), 0, [vectorOf(entries)])?.entries()).toEqual(both.entries());
+    expect(short(raised(299)).join(short(raised(0)))).toBeNull();
+  });
+
   it("is not filled in from a vector that differs in an earlier run", () => {
     const entries = history(300);
     const [[first, firstSeq], , , [fourth, fourthSeq]] = entries as [

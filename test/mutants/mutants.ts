@@ -22,6 +22,7 @@ import { ofTheRedis } from "./of-the-redis.ts";
 import { ofTheRemovals } from "./of-the-removals.ts";
 import { NOT_EXPRESSIBLE, ofTheModel, ofTheRules } from "./of-the-rules.ts";
 import { ofTheShares } from "./of-the-shares.ts";
+import { ofTheSnapshots } from "./of-the-snapshots.ts";
 import { ofTheStore } from "./of-the-store.ts";
 import { ofTheTtls } from "./of-the-ttls.ts";
 import { ofTheKernel, ofTheTypes } from "./of-the-types.ts";
@@ -37,6 +38,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...ofTheNode,
   ...ofTheStore,
   ...ofTheUpkeep,
+  ...ofTheSnapshots,
   ...ofTheLargeRows,
   ...ofThePages,
   ...ofTheTtls,

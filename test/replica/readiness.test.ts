@@ -1,9 +1,9 @@
 import { expect, it } from "vitest";
 import { present } from "../../src/core/kernel/assert.ts";
-import { EVERYONE } from "../sim/links.ts";
 import { put, ReplicaCluster } from "./cluster.ts";
 
-// What clients of whole nodes get meanwhile stands in test/sim/scenarios/returning.test.ts.
+// test/replica/snapshot-target.test.ts covers reads of several records. What clients of whole nodes get is in
+// test/sim/scenarios/returning.test.ts.
 
 const MINUTE_MS = 60_000;
 
@@ -84,26 +84,5 @@ it("a node that never had all data isn't ready before it has, whoever goes away"
     crash(cluster, "ap");
     await cluster.start("ap");
     await cluster.until(isReady, "ready alone, since it had all once");
-  });
-});
-
-it("a node that is cut off while copies come shows no records together, for 10 minutes: one half may be missing", async () => {
-  const cluster = new ReplicaCluster(1, ["eu", "us", "ap"], { historyMs: 2_000 });
-  cluster.tuning = { snapshotSizes: { partBytes: 1_000, answerBytes: 1_000, stepBytes: 1_000 } };
-  await cluster.kernel.run(async () => {
-    await cluster.startAll();
-    const { readiness } = cluster.at("ap");
-    await cluster.converged();
-    await cluster.kernel.sleep(MINUTE_MS);
-    cluster.kernel.cut("ap", EVERYONE);
-    await cluster.at("eu").writeAll(Array.from({ length: 500 }, (_, i) => put(`k${i}`, "a".repeat(1_000))));
-    await cluster.kernel.sleep(MINUTE_MS);
-    cluster.kernel.heal("ap", EVERYONE);
-    await cluster.until(() => (cluster.at("ap").status().catchUp?.receivedBytes ?? 0) > 10_000, "some of it came");
-    cluster.kernel.cut("ap", EVERYONE);
-    await cluster.kernel.sleep(MINUTE_MS);
-    expect([readiness.check().ready, readiness.check(true).ready]).toEqual([true, false]);
-    await cluster.kernel.sleep(10 * MINUTE_MS);
-    expect(readiness.check(true).ready).toBe(true);
   });
 });

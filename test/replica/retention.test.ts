@@ -219,7 +219,8 @@ it("lets writers go on while a partition's rows are checked", () =>
 it("lets writers go on while a partition is checked for a peer that can't verify its snapshot", () =>
   withPipeline(async (pipeline, _, { repair, store, env }) => {
     const options = { pipeline, store, env, layout: LAYOUT, vectors: { encode: () => new Uint8Array(0) } };
-    const server = new SnapshotServer(options as unknown as MerkleRepairOptions, repair);
+    const target = { forSnapshot: () => [] };
+    const server = new SnapshotServer({ ...(options as unknown as MerkleRepairOptions), target }, repair);
     const { pageSlots } = store;
     let pages = 0;
     store.pageSlots = (...range) => {

@@ -8,6 +8,7 @@ import type { Ready } from "../types/status.ts";
 import { CatchUpProgress } from "./catch-up-progress.ts";
 import { CatchUpTarget } from "./catch-up-target.ts";
 import { NewOwnerBarrier } from "./new-owner-barrier.ts";
+import type { SnapshotBarrier } from "./snapshot-barrier.ts";
 
 // The readiness check of a replica, which keeps a restarted node from serving stale reads. Its catch-up target is
 // fixed, so that a node becomes ready although writes never stop.
@@ -51,6 +52,7 @@ export interface ReadinessOptions {
   readonly isPushedBy: (node: NodeId) => boolean;
   /** When snapshot data last arrived (monotonic ms); null if none did. */
   readonly snapshotAtMs: () => number | null;
+  readonly snapshotBarrier: SnapshotBarrier;
 }
 
 /** Decides whether this replica is as current as its peers. After a start it may be days old. So it serves no reads,
@@ -75,9 +77,6 @@ export class Readiness {
   /** True if this node had nothing when it started. */
   readonly #wasEmpty: boolean;
   #isPartial: boolean;
-  /** What the peers have reported since the last snapshot. `goals` is null once no atomic write can be partly present
-   *  any more. */
-  #torn: { readonly snapshotAtMs: number; readonly goals: Map<NodeId, CatchUpTarget> | null } | null = null;
   #startedMs: number;
   #isSettled = false;
 
@@ -114,7 +113,7 @@ export class Readiness {
   /** To be called when a peer has reported its vectors, before anything is requested from it. */
   linked(node: NodeId): void {
     this.#goals.get(node)?.target.shownAnew();
-    this.#torn?.goals?.get(node)?.shownAnew();
+    this.#options.snapshotBarrier.linked();
     if (!this.#wasEmpty || this.#isPartial || this.#isSettled) return;
     if (this.peers().some(({ shownAtStart }) => shownAtStart?.some(({ size }) => size > 0))) this.#notePartial(true);
   }
@@ -122,6 +121,7 @@ export class Readiness {
   /** To be called after a commit. Goals are checked then, and not only when somebody asks. */
   committed(): void {
     if (this.#goals.size > 0) for (const peer of this.peers()) this.#isCaughtUpWith(peer);
+    this.#options.snapshotBarrier.isOpen();
     this.noteIfComplete();
   }
 
@@ -141,35 +141,8 @@ export class Readiness {
     const own = this.#check();
     if (own.ready && this.isClockUnchecked()) return { ready: false, warning: "comparing its clock with the others" };
     if (own.ready && this.isBehindMove()) return { ready: false, warning: "catching up with a change of homes" };
-    return own.ready && together && this.#isTorn() ? { ready: false, warning: "copying what it missed" } : own;
-  }
-
-  /** The snapshots of partitions arrive one after the other, so for a while only part of an atomic write may be here.
-   *  Everything is here once this node has what each reachable peer has reported since the last snapshot. */
-  #isTorn(): boolean {
-    const snapshotAtMs = this.#options.snapshotAtMs();
-    if (snapshotAtMs === null) return false;
-    if (this.#torn?.snapshotAtMs !== snapshotAtMs) this.#torn = { snapshotAtMs, goals: new Map() };
-    const { goals } = this.#torn;
-    if (goals === null) return false;
-    if (!this.peers().some(({ isUp }) => isUp)) return this.#isAloneWithHalf(snapshotAtMs);
-    const isComplete = ({ node, isUp, shownSinceMs }: OutboundPeer): boolean => {
-      if (!isUp) return true;
-      if (shownSinceMs === null || shownSinceMs <= snapshotAtMs) return false;
-      const target = goals.get(node) ?? new CatchUpTarget(node, this.#options.partitions);
-      goals.set(node, target);
-      return target.isReached();
-    };
-    if (!this.peers().every(isComplete)) return true;
-    this.#torn = { snapshotAtMs, goals: null };
-    return false;
-  }
-
-  /** True if all peers became unreachable during the snapshots, or before they reported their vectors. One may have the
-   *  missing part. */
-  #isAloneWithHalf(snapshotAtMs: number): boolean {
-    const wasLeft = this.peers().some(({ brokeAtMs }) => brokeAtMs !== null && brokeAtMs >= snapshotAtMs);
-    return wasLeft && this.#env.clock.monotonicMs() - snapshotAtMs <= MAX_WAIT_MS;
+    const warning = own.ready && together ? this.#options.snapshotBarrier.whyClosed() : null;
+    return warning === null ? own : { ready: false, warning };
   }
 
   #check(): Ready {

@@ -10,7 +10,7 @@ import type { ReplicaSet } from "../types/replica-set.ts";
 import type { CatchUpStatus } from "../types/status.ts";
 import { ignoreTransient, isTransient } from "../types/transient-errors.ts";
 import { SnapshotFetcher, type StagedLeaves } from "./fetch.ts";
-import { SnapshotInstaller } from "./install.ts";
+import { SnapshotInstaller, type SnapshotInstallerOptions } from "./install.ts";
 
 // Schedules snapshot transfers for partitions in which this node is behind its peers' truncated logs.
 
@@ -21,7 +21,7 @@ const PAUSE_MS = { firstMs: 500, maxMs: 30_000 };
 /** How long the leaves that an earlier run staged are kept if no transfer needs them. */
 const FORGET_MS = 10 * 60_000;
 
-export interface CatchUpOptions extends MerkleRepairOptions {
+export interface CatchUpOptions extends SnapshotInstallerOptions {
   readonly owners: MerkleRepairOptions["owners"] & Pick<ReplicaSet, "keys">;
   /** The peers, in the order in which to try them. */
   readonly nearestFirst: () => readonly BulkSource[];

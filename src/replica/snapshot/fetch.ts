@@ -12,6 +12,7 @@ import { SnapshotReader } from "../sync/snapshot-reader.ts";
 import { Unavailable } from "../types/unavailable.ts";
 import { SUM_BYTES, sumAt, UNKNOWN_SUM } from "./server.ts";
 import { encodeRows } from "./staged-rows.ts";
+import { decodeTarget, type Target } from "./target.ts";
 
 // The resumable download of a partition's snapshot into a staging area.
 
@@ -21,6 +22,7 @@ const ROWS_TIMEOUT_MS = 30_000;
 export interface FetchedSnapshot {
   readonly vector: VersionVector;
   readonly floor: VersionVector;
+  readonly target: Target;
   /** This node's vector at the time of the request. `unsent` lists the leaves that were equal on both nodes then. */
   readonly askedAt: VersionVector;
   readonly unsent: readonly number[];
@@ -86,7 +88,7 @@ export class SnapshotFetcher {
       const request = { known, vector: vectors.encode(this.#peer, askedAt), whole, ...stagedAt };
       const snapshot = await SnapshotReader.open(link, this.#options, { partition: this.#partition.id, ...request });
       const { leaves = this.#leaves, staged = [], more = 0 } = snapshot.opened;
-      const { vector, floor } = await this.#vectorsOf(snapshot);
+      const { vector, floor, target } = await this.#vectorsOf(snapshot);
       if (!wantsSnapshot(this.#partition.state, floor)) {
         snapshot.close();
         return null;
@@ -100,6 +102,7 @@ export class SnapshotFetcher {
       return {
         vector,
         floor,
+        target,
         askedAt,
         unsent,
         sums: (leaf) => sumAt(mine, leaf),
@@ -108,11 +111,12 @@ export class SnapshotFetcher {
   }
 
   /** Closes the snapshot if its vectors can't be read. */
-  async #vectorsOf(snapshot: SnapshotReader): Promise<Pick<FetchedSnapshot, "vector" | "floor">> {
+  async #vectorsOf(snapshot: SnapshotReader): Promise<Pick<FetchedSnapshot, "vector" | "floor" | "target">> {
     const { vectors } = this.#options;
     try {
       const vector = await vectors.decode(this.#peer, this.#partition.id, snapshot.opened.vector);
-      return { vector, floor: vectors.decodeFloors(snapshot.opened.floor, [vector])[0] as VersionVector };
+      const floor = vectors.decodeFloors(snapshot.opened.floor, [vector])[0] as VersionVector;
+      return { vector, floor, target: decodeTarget(snapshot.opened.target, this.#options.partitions.length) };
     } catch (error) {
       snapshot.close();
       throw error;

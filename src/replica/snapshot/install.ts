@@ -14,6 +14,7 @@ import {
 } from "../../../crdt/index.ts";
 import { equalBytes } from "../../core/kernel/bytes.ts";
 import { hasFeature } from "../../core/kernel/features.ts";
+import type { Commit } from "../../storage/store.ts";
 import { type GarbledRow, syncAuxRows } from "../repair/aux-row-sync.ts";
 import type { MerkleRepair, MerkleRepairOptions, PeerRow, StoredState } from "../repair/merkle-repair.ts";
 import { resum } from "../repair/merkle-repair.ts";
@@ -24,12 +25,17 @@ import type { WireRow } from "../sync/messages.ts";
 import { Removals } from "../write/removals.ts";
 import type { FetchedSnapshot } from "./fetch.ts";
 import { decodeRows } from "./staged-rows.ts";
+import type { SnapshotTarget } from "./target.ts";
 
 // Installs a staged snapshot of a partition by merging it, without stopping the replica.
 
 /** A leaf of the snapshot: its rows by id, "alike" if it equals the local leaf, or "lost" if its staged data is
  *  gone. */
 type SnapshotLeaf = ReadonlyMap<string, PeerRow> | "alike" | "lost";
+
+export interface SnapshotInstallerOptions extends MerkleRepairOptions {
+  readonly target: Pick<SnapshotTarget, "addWith">;
+}
 
 interface Plan {
   readonly vector: VersionVector;
@@ -43,12 +49,12 @@ interface Plan {
 /** Merges a staged snapshot into its partition, leaf by leaf, while reads and writes continue. Once begun, an
  *  installation doesn't depend on the peer any more, and resumes after a restart. */
 export class SnapshotInstaller {
-  readonly #options: MerkleRepairOptions;
+  readonly #options: SnapshotInstallerOptions;
   readonly #repair: MerkleRepair;
   /** The vectors that are on disk beside their checkpoints. */
   readonly #savedBeside = new WeakSet<VersionVector>();
 
-  constructor(options: MerkleRepairOptions, repair: MerkleRepair) {
+  constructor(options: SnapshotInstallerOptions, repair: MerkleRepair) {
     this.#options = options;
     this.#repair = repair;
   }
@@ -64,8 +70,8 @@ export class SnapshotInstaller {
     const isBegun = await pipeline.alone(async () => {
       if (!wantsSnapshot(p.state, fetched.floor) || fetched.unsent.some((leaf) => p.damaged.has(leaf))) return false;
       // The unsent leaves go first: writes that arrive from now on must not be mistaken for earlier ones.
-      const chosen = await this.#unsent(p, fetched);
-      await this.#adopt(p, plan, await this.#withStaged(p, plan, chosen));
+      const chosen = await this.#withStaged(p, plan, await this.#unsent(p, fetched));
+      await this.#options.target.addWith(fetched.target, (settings) => this.#adopt(p, plan, chosen, settings));
       return true;
     });
     if (isBegun) await this.resume(partition);
@@ -135,11 +141,13 @@ export class SnapshotInstaller {
     return chosen;
   }
 
-  /** Installs these leaves in one transaction. The last such transaction raises the partition's vector. */
+  /** Installs these leaves in one transaction. The last such transaction raises the partition's vector.
+   *  @param more settings to commit with the leaves */
   async #adopt(
     p: Partition,
     { vector, removals, left, beside }: Plan,
     chosen: ReadonlyMap<number, SnapshotLeaf>,
+    more: Commit["settings"] = [],
   ): Promise<void> {
     const { pipeline } = this.#options;
     pipeline.admitEntries();
@@ -185,7 +193,7 @@ export class SnapshotInstaller {
     }));
     const mayBeBeside = hasFeature(this.#options.owners, "packedVectors");
     const place = this.#savedBeside.has(vector) ? "saved" : mayBeBeside ? "beside" : "inside";
-    const settings = snapshotCheckpoint(p.id, state, place);
+    const settings = [...snapshotCheckpoint(p.id, state, place), ...more];
     await pipeline.adopt(batch, { floors, sums: pipeline.sumsToSave([p]), damaged, settings }, undo);
     if (place === "beside") this.#savedBeside.add(vector);
     beside.length = 0;

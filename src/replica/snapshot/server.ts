@@ -9,6 +9,7 @@ import type { SnapshotOpen, SnapshotOpened, SnapshotRead, SnapshotRows } from ".
 import type { WithFeatures } from "../sync/vector-exchange.ts";
 import { Unavailable } from "../types/unavailable.ts";
 import { IdempotentLeaves } from "./idempotent-leaves.ts";
+import type { SnapshotTarget } from "./target.ts";
 
 // The serving side of snapshot transfer, for peers that the log can't bring up to date.
 
@@ -27,6 +28,10 @@ const IDLE_MS = 60_000;
 /** The size of a response if the request names none. */
 const READ_BYTES = 2 ** 20;
 
+export interface SnapshotServerOptions extends MerkleRepairOptions {
+  readonly target: Pick<SnapshotTarget, "forSnapshot">;
+}
+
 interface OpenSnapshot {
   readonly snapshot: StoreSnapshot;
   timer: Timer;
@@ -37,7 +42,7 @@ interface OpenSnapshot {
 /** Serves snapshots of partitions to peers, each at one vector (docs/internals/data.md, Rows). Leaves that are equal on
  *  both nodes are omitted, and rows that are too large for a response are sent in pieces. Writes continue meanwhile. */
 export class SnapshotServer {
-  readonly #options: MerkleRepairOptions;
+  readonly #options: SnapshotServerOptions;
   readonly #repair: MerkleRepair;
   readonly #receiptLeaves: IdempotentLeaves;
   readonly #snapshots = new Map<number, OpenSnapshot>();
@@ -46,7 +51,7 @@ export class SnapshotServer {
   /** How often a peer was told to use another owner or to retry later. */
   refused = 0;
 
-  constructor(options: MerkleRepairOptions, repair: MerkleRepair) {
+  constructor(options: SnapshotServerOptions, repair: MerkleRepair) {
     this.#options = options;
     this.#repair = repair;
     this.#receiptLeaves = new IdempotentLeaves(options);
@@ -73,13 +78,13 @@ export class SnapshotServer {
       const snapshot = await begun.opening;
       const id = this.#nextId++;
       this.#snapshots.set(id, { snapshot, timer: this.#idleTimer(id), large: null });
-      const { staged } = begun;
+      const { staged, target } = begun;
       const vector = this.#options.vectors.encode(caller, begun.vector);
       const floor = this.#options.vectors.encode(caller, begun.floor, begun.vector);
       const leaves = begun.leaves.slice(0, snapshot.ranges);
       const more = begun.leaves.length - leaves.length;
       const sums = concatBytes(leaves.map((leaf) => sumAt(begun.sums, leaf)));
-      return { id, rows: snapshot.rows, vector, floor, leaves, sums, staged, more };
+      return { id, rows: snapshot.rows, vector, floor, leaves, sums, staged, more, ...(target && { target }) };
     } catch (error) {
       if (!(error instanceof DamagedError)) throw error;
       await this.#repair.scrub(request.partition);
@@ -96,6 +101,7 @@ export class SnapshotServer {
     readonly sums: Uint8Array;
     readonly vector: VersionVector;
     readonly floor: VersionVector;
+    readonly target: Uint8Array[] | undefined;
   }> {
     const { pipeline, store, layout } = this.#options;
     const p = pipeline.partition(request.partition);
@@ -119,7 +125,8 @@ export class SnapshotServer {
       maxBytes,
     );
     opening.catch(() => {}); // reported where it is awaited
-    return { opening, leaves, staged, sums, vector: p.state.vector.copy(), floor: p.state.floor.copy() };
+    const target = request.leaves ? undefined : this.#options.target.forSnapshot();
+    return { opening, leaves, staged, sums, vector: p.state.vector.copy(), floor: p.state.floor.copy(), target };
   }
 
   /** Returns a predicate: does a leaf have applied idempotent requests above this vector of the peer? */

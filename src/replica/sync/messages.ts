@@ -94,6 +94,9 @@ const snapshotOpenBody = z.object({
   whole: z.boolean().optional(),
 });
 export type SnapshotOpen = z.infer<typeof snapshotOpenBody>;
+/** A target with more positions counts as unknown. Higher: responses can be larger. Lower: nodes wait for all owners
+ *  more often. */
+export const TARGET_POSITIONS_MAX = 16;
 const snapshotOpenReply = z.object({
   id: count,
   rows: count,
@@ -107,6 +110,9 @@ const snapshotOpenReply = z.object({
   staged: leafList.optional(),
   /** How many of the caller's missing leaves are not in this part. */
   more: count.optional(),
+  /** What the caller must reach in all partitions to have whole atomic batches (snapshot/target.ts). Absent if the
+   *  sender doesn't know that, and if the caller has named the leaves. */
+  target: z.array(bytes).max(TARGET_POSITIONS_MAX).optional(),
 });
 export type SnapshotOpened = z.infer<typeof snapshotOpenReply>;
 export const SNAPSHOT_OPEN = defineRpc("copy-open", snapshotOpenBody, snapshotOpenReply);

@@ -75,8 +75,6 @@ export class OutboundPeer implements BulkSource {
   shownSinceMs: number | null = null;
   roundBeganMs: number | null = null;
   wasEven = false;
-  /** When the link broke last (monotonic ms); null if it never did. */
-  brokeAtMs: number | null = null;
   #lastSync: { atMs: number; differences: number; sumDifferences: number } | null = null;
   #sentBytes = 0;
   #receivedBytes = 0;
@@ -226,7 +224,6 @@ export class OutboundPeer implements BulkSource {
   #setState(state: PeerSync["link"], reason?: string): void {
     const changed = state !== this.#state || reason !== this.#reason;
     if ((state === "up") !== (this.#state === "up")) this.#sinceMs = this.#env.clock.wallMs();
-    if (this.#state === "up" && state !== "up") this.brokeAtMs = this.#env.clock.monotonicMs();
     this.#state = state;
     this.#reason = reason;
     if (changed && state !== "connecting") this.#host.linkChanged(this.node, state, reason);

@@ -83,12 +83,12 @@ export class VectorExchange {
   async decodeShort(sender: Sender, partitions: readonly number[], bytes: Uint8Array): Promise<VersionVector[]> {
     const short = decodeFor(partitions.length, bytes);
     const vectors =
-      this.#expand(short, partitions) ??
+      this.#expandAll(short, partitions) ??
       (await this.#fetching.run(async () => {
-        const meanwhile = this.#expand(short, partitions);
+        const meanwhile = this.#expandAll(short, partitions);
         if (meanwhile) return meanwhile;
         this.#fetched.set(sender.node, await this.#fetchRuns(await sender.bulk()));
-        return this.#expand(short, partitions);
+        return this.#expandAll(short, partitions);
       }));
     if (!vectors) throw new LinkError(`${sender.node} is receiving entries of earlier runs`);
     return vectors;
@@ -109,22 +109,29 @@ export class VectorExchange {
   decodeAtLeast(partition: number, bytes: Uint8Array): VersionVector {
     if (!ShortVectors.isShort(bytes)) return this.decodeLong(bytes);
     const short = decodeFor(1, bytes);
-    return this.#expand(short, [partition])?.[0] ?? short.listedOf(this.#actors, 0);
+    return this.#expandAll(short, [partition])?.[0] ?? short.listedOf(this.#actors, 0);
   }
 
-  #expand(short: ShortVectors, partitions: readonly number[]): VersionVector[] | null {
+  /** The vector at a position of `short`, which is of this partition. Null if neither this node nor `base` has the runs
+   *  that it leaves out. */
+  expand(short: ShortVectors, at: number, partition: number, base?: VersionVector | null): VersionVector | null {
+    return short.expand(this.#actors, at, this.#basesOf(partition, base));
+  }
+
+  #expandAll(short: ShortVectors, partitions: readonly number[]): VersionVector[] | null {
     const vectors: VersionVector[] = [];
     for (const [at, partition] of partitions.entries()) {
-      const vector = short.expand(this.#actors, at, this.#basesOf(partition));
+      const vector = this.expand(short, at, partition);
       if (!vector) return null;
       vectors.push(vector);
     }
     return vectors;
   }
 
-  *#basesOf(partition: number): Iterable<VersionVector> {
+  *#basesOf(partition: number, first?: VersionVector | null): Iterable<VersionVector> {
     const own = this.#partitions[partition];
     if (!own) throw new InputError("bad-frame", "there is no such partition");
+    if (first) yield first;
     yield own.state.vector;
     for (const vectors of this.#fetched.values()) yield vectors[partition] as VersionVector;
   }

@@ -350,7 +350,12 @@ export class Pipeline {
 
   /** Saves small settings for the next start. Returns false if the disk is full. */
   remember(settings: Commit["settings"]): Promise<boolean> {
-    return this.alone(() => this.#unlessDiskFull(() => this.#store(commitOf({ settings }))));
+    return this.rememberLatest(() => settings);
+  }
+
+  /** Like `remember`, for settings that a queued job may change and save: they are read when their turn has come. */
+  rememberLatest(settings: () => Commit["settings"]): Promise<boolean> {
+    return this.alone(() => this.#unlessDiskFull(() => this.#store(commitOf({ settings: settings() }))));
   }
 
   /** Commits changes that touch no vector, no sum and no visible row. Returns false if the disk is full. */
