@@ -4,6 +4,7 @@ import {
   type Copied,
   type KeptTable,
   type Notes,
+  type StoredVectors,
   TableDamaged,
   type TableFile,
   type TableFiles,
@@ -16,6 +17,7 @@ interface Kept {
   readonly rows: Map<string, TableRow>;
   readonly notes: Map<string, string>;
   mark: Watermark | null;
+  bound: StoredVectors;
   /** It has the records as they were at one moment: since the mark that followed on looking through them. */
   isWhole: boolean;
   /** Of who has it open: a process that ended writes no more. */
@@ -52,7 +54,9 @@ export class SimTables implements TableFiles {
     const known = this.#kept.get(nameOf(table));
     const isLost = !this.isOver && this.#rng.below(LOST) === 0;
     const kept: Kept =
-      known && !isLost ? known : { rows: new Map(), notes: new Map(), mark: null, isWhole: false, user: null };
+      known && !isLost
+        ? known
+        : { rows: new Map(), notes: new Map(), mark: null, bound: [], isWhole: false, user: null };
     this.#kept.set(nameOf(table), kept);
     kept.user = new SimTable(kept, {
       table,
@@ -94,6 +98,7 @@ interface Machine {
 
 class SimTable implements TableFile {
   readonly watermark: Watermark | null;
+  readonly bound: StoredVectors;
   readonly notes: ReadonlyMap<string, string>;
   readonly #kept: Kept;
   readonly #machine: Machine;
@@ -102,6 +107,7 @@ class SimTable implements TableFile {
     this.#kept = kept;
     this.#machine = machine;
     this.watermark = kept.mark;
+    this.bound = kept.bound;
     this.notes = new Map(kept.notes);
   }
 
@@ -133,10 +139,16 @@ class SimTable implements TableFile {
     });
   }
 
-  async write(rows: readonly TableRow[], gone: readonly string[], mark: Watermark | null): Promise<void> {
+  async write(
+    rows: readonly TableRow[],
+    gone: readonly string[],
+    mark: Watermark | null,
+    bound?: StoredVectors,
+  ): Promise<void> {
     this.#change((kept) => {
       for (const row of rows) kept.rows.set(row.key, row);
       for (const key of gone) kept.rows.delete(key);
+      if (bound) kept.bound = bound;
       if (mark) {
         kept.mark = mark;
         kept.isWhole = mark.seen.length > 0;

@@ -11,10 +11,13 @@ export interface KeptTable extends AgreedTable {
   readonly firstShard?: number;
 }
 
+/** Version vectors of partitions, as bytes. */
+export type StoredVectors = readonly (readonly [partition: number, vector: Uint8Array])[];
+
 /** How far a table has followed its records. It is stored with the rows. */
 export interface Watermark {
-  /** The version vector seen of each partition, as bytes. Empty while the table is being filled. */
-  readonly seen: readonly (readonly [partition: number, vector: Uint8Array])[];
+  /** The version vector seen of each partition. Empty while the table is being filled. */
+  readonly seen: StoredVectors;
   /** A fingerprint of the policies that were used to compute the rows (core/conflicts/policy.ts). */
   readonly policies: string;
   /** Records that had expired by this time (wall ms, on the clock that reads use) have no rows. Older versions didn't store it. */
@@ -34,6 +37,8 @@ export interface Copied {
 export interface TableSink {
   /** Null if the table is new and empty. */
   readonly watermark: Watermark | null;
+  /** The writes above the watermark that the rows may reflect (row-bound.ts). */
+  readonly bound: StoredVectors;
   /** Keys whose rows another replica has written since the watermark. This replica may never get those changes. */
   readonly doubted?: readonly string[];
   /** Replaces the rows after a key (null: from the first one on) by the next records, read directly from the node's data file, so
@@ -41,8 +46,13 @@ export interface TableSink {
   copy(after: string | null): Promise<Copied | null>;
   /** Replaces the rows after one key and up to another (null: to the end). */
   fill(after: string | null, upTo: string | null, rows: readonly TableRow[]): Promise<void>;
-  /** Writes and deletes rows in one transaction, together with the watermark, if any. */
-  write(rows: readonly TableRow[], gone: readonly string[], watermark: Watermark | null): Promise<void>;
+  /** Writes and deletes rows in one transaction, together with the watermark and the bound, if any. */
+  write(
+    rows: readonly TableRow[],
+    gone: readonly string[],
+    watermark: Watermark | null,
+    bound?: StoredVectors,
+  ): Promise<void>;
   /** Says that the next write is only a part of one change. */
   tear?(): void;
   /** Ends a copy that is being made; `copy` then returns null. */

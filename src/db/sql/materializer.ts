@@ -1,4 +1,10 @@
-import { type ChangedKeys, type PartitionSeen, StoreFailedError, Unavailable } from "../../replica/api.ts";
+import {
+  type ChangedKeys,
+  type PartitionSeen,
+  type ReadResult,
+  StoreFailedError,
+  Unavailable,
+} from "../../replica/api.ts";
 import { Signal } from "../../runtime/async/signal.ts";
 import { nextTurn } from "../../runtime/async/sleep.ts";
 import { pollUntil } from "../../runtime/async/timeout.ts";
@@ -7,9 +13,10 @@ import { reachBound } from "../consistency/staleness.ts";
 import type { TimedBound } from "./api.ts";
 import { type Copied, type KeptTable, TableDamaged, type TableSink, type Watermark } from "./backend.ts";
 import { ChangeBatch } from "./change-batch.ts";
+import { RowBound } from "./row-bound.ts";
 import { type Found, type TableRow, tableRow } from "./rows.ts";
 import { type MaterializerParts, type TableMaterializer, tableIsLate } from "./table-state.ts";
-import { seenOf, UNFILLED } from "./watermarks.ts";
+import { decodeVectors, seenOf, UNFILLED } from "./watermarks.ts";
 
 // Incremental maintenance of a materialized view, from the replica's change feed.
 
@@ -43,6 +50,7 @@ export class Materializer implements TableMaterializer {
   #watermarkMs = Number.NEGATIVE_INFINITY;
   /** The last watermark in the file. Null while the file is missing records. */
   #lastWatermark: Watermark | null = null;
+  readonly #bound = new RowBound();
   /** The latest time by which a record was left out because it had expired. */
   #expiredUpToMs = 0;
   /** Commits in any bucket since the last page. */
@@ -154,7 +162,10 @@ export class Materializer implements TableMaterializer {
     const { watermark } = this.#file;
     const short = watermark && seenOf(watermark);
     const seen = short && (await this.#parts.replica.summaries.expand(short, 0));
-    if (!watermark || !seen || !this.#hasAllOf(seen)) return this.#file;
+    const bound = decodeVectors(this.#file.bound);
+    if (!watermark || !seen || !this.#hasAllOf([...seen, ...bound])) return this.#file;
+    this.#bound.restart(seen);
+    for (const part of bound) this.#bound.raise(part);
     this.#changes = this.#parts.replica.changes((key) => this.#wants(key), seen);
     this.#policies = watermark.policies;
     this.#expiredUpToMs = watermark.endedMs ?? 0;
@@ -165,7 +176,7 @@ export class Materializer implements TableMaterializer {
     return this.#file;
   }
 
-  /** True if this node has all data that the table has seen. If not, the data was emptied, or replaced by a backup. */
+  /** True if this node has all data that the table has seen. If not, the data was emptied or rolled back. */
   #hasAllOf(seen: readonly PartitionSeen[]): boolean {
     const now = new Map(this.#changes.seen.map(({ partition, vector }) => [partition, vector]));
     return seen.every(({ partition, vector }) => now.get(partition)?.reaches(vector));
@@ -222,10 +233,11 @@ export class Materializer implements TableMaterializer {
     this.#isFilled = false;
     this.#lastWatermark = null;
     this.#seen = this.#changes.restart();
+    this.#bound.restart(this.#seen);
     this.#policies = this.#policiesNow;
     this.#stale.clear();
     // Otherwise, if the node stopped meanwhile, it could take these rows for those of the earlier watermark.
-    await file.write([], [], UNFILLED);
+    await file.write([], [], UNFILLED, []);
     this.done = 0;
     this.total = (await replica.buckets()).find((count) => count.bucket === bucket)?.rows ?? 0;
     const shouldCopy = this.total >= this.#parts.files.copiesFrom;
@@ -292,8 +304,7 @@ export class Materializer implements TableMaterializer {
   async #applyChanges(file: TableSink): Promise<void> {
     await this.#catchUp(file);
     if (this.#stopped || !this.#changes.reachesBack()) return;
-    const watermark = this.#stale.size === 0 ? this.#watermarkIfDue() : null;
-    if (watermark) await file.write([], [], watermark);
+    if (this.#stale.size === 0) await this.#writeWatermarkIfDue(file);
     if (!this.isReady) {
       this.isReady = true;
       this.#parts.onChange(this);
@@ -340,9 +351,14 @@ export class Materializer implements TableMaterializer {
       const found = records[i];
       if (found) batch.set(key, this.#row(key.key, found));
     }
+    // Most records of a partition were read at the same vector.
+    const readAt = new Map(
+      records.flatMap((found) => (found ? [[found.sessionVector, found.partition] as const] : [])),
+    );
+    for (const [vector, partition] of readAt) this.#bound.raise({ partition, vector });
   }
 
-  async #find(key: RowKey): Promise<Found | null> {
+  async #find(key: RowKey): Promise<ReadResult | null> {
     try {
       return await this.#parts.replica.read(key);
     } catch (error) {
@@ -358,7 +374,7 @@ export class Materializer implements TableMaterializer {
       await this.#pause(MOVED_POLL_MS);
     }
     if (batch.size === 0 && this.problem === null) return;
-    await file.write(batch.rows, batch.gone, this.#watermarkWithExpiry());
+    await file.write(batch.rows, batch.gone, this.#watermarkWithExpiry(), this.#bound.stored);
     const keys = batch.keys.map(({ key }) => key);
     for (const key of keys) this.#stale.delete(key);
     const wasHealthy = this.isReady && this.problem === null;
@@ -389,15 +405,15 @@ export class Materializer implements TableMaterializer {
     for (const key of keys) this.#stale.set(key.key, key);
     if (this.#stale.size === 0) this.#applied = noted;
     this.#seen = seen;
-    const watermark = keys.length === 0 && !this.#stopped ? this.#watermarkIfDue() : null;
-    if (watermark) await file.write([], [], watermark);
+    if (keys.length === 0 && !this.#stopped) await this.#writeWatermarkIfDue(file);
   }
 
-  #watermarkIfDue(): Watermark | null {
+  async #writeWatermarkIfDue(file: TableSink): Promise<void> {
     const nowMs = this.#parts.env.clock.monotonicMs();
-    if (nowMs - this.#watermarkMs < WATERMARK_MS) return null;
+    if (nowMs - this.#watermarkMs < WATERMARK_MS) return;
     this.#watermarkMs = nowMs;
-    return this.#watermark();
+    await file.write([], [], this.#watermark());
+    this.#bound.rebase(this.#seen);
   }
 
   #watermark(): Watermark {

@@ -1,4 +1,5 @@
 import { expect, it, vi } from "vitest";
+import { VersionVector } from "../../../crdt/index.ts";
 import { Policies } from "../../../src/core/conflicts/policy.ts";
 import { levelWith } from "../../../src/core/kernel/features.ts";
 import { seededRng } from "../../../src/core/kernel/rng.ts";
@@ -109,7 +110,7 @@ it("a table shows all records of an atomic batch or none, however many others ch
   });
 });
 
-it("a table's mark doesn't list earlier runs, and the table resumes from it", async () => {
+it("a table's watermark and bound list no earlier runs, and the table resumes from them", async () => {
   const cluster = new ReplicaCluster(3, ["eu"]);
   await cluster.kernel.run(async () => {
     const member = await cluster.start("eu");
@@ -121,9 +122,12 @@ it("a table's mark doesn't list earlier runs, and the table resumes from it", as
       replica.actorRetirement.beginAnother();
     }
     await cluster.kernel.sleep(11_000);
+    await replica.write(put("k", "last"));
+    await cluster.kernel.sleep(100);
     await keeper.stop();
     const file = await files.open(TABLE);
     expect(file.watermark?.seen.reduce((bytes, [, vector]) => bytes + vector.length, 0)).toBeLessThan(400);
+    expect(file.bound.map(([, vector]) => VersionVector.decode(vector).size)).toEqual([1]);
     await file.close();
     await replica.write(put("later", "v"));
     const read = vi.spyOn(replica, "read");

@@ -1,9 +1,10 @@
 import { expect, it } from "vitest";
+import { present } from "../../../src/core/kernel/assert.ts";
 import { seededRng } from "../../../src/core/kernel/rng.ts";
 import { openMemoryStore } from "../../../src/storage/memory/store.ts";
 import { SimCluster, type SimClusterOptions, THREE_REGIONS } from "../cluster.ts";
 import { SimTables } from "../tables.ts";
-import { allReady, get, json, put } from "./kit.ts";
+import { allReady, del, get, json, put, shownAt } from "./kit.ts";
 
 /** A cluster with a table over bucket `b`, whose files never fail. */
 function withTable(options: SimClusterOptions) {
@@ -79,5 +80,33 @@ it("a node that was killed while its clock was hours ahead has the rows that thi
     await cluster.kernel.sleep(30_000);
     expect([await get(cluster, "us", "session"), await get(cluster, "us", "short")]).toEqual(["ann", 404]);
     expect(keysAt("us")).toEqual(["session"]);
+  });
+});
+
+it.each([
+  { what: "a new record", write: (c: SimCluster) => put(c, "us", "lost", "x") },
+  { what: "a deletion", write: (c: SimCluster) => del(c, "us", "kept") },
+])("a table forgets $what that its node has lost since the table's last watermark", async ({ write }) => {
+  const { cluster, declare, keysAt } = withTable({ seed: 21 });
+  await cluster.kernel.run(async () => {
+    await allReady(cluster);
+    await declare();
+    await put(cluster, "us", "kept", "x");
+    await cluster.kernel.sleep(11_000);
+    cluster.cutRegion("us");
+    // This write gets a watermark, so that no other one is due for the next seconds.
+    await put(cluster, "us", "last", "x");
+    await cluster.kernel.sleep(5_100);
+    await put(cluster, "us", "last", "y");
+    await cluster.kernel.sleep(100);
+    const older = present(cluster.image("us"), "us has a disk");
+    await write(cluster);
+    await cluster.until(() => keysAt("us").length !== 2, 1_000, "the table has the write");
+    cluster.crash("us");
+    cluster.restoreImage("us", older);
+    cluster.start("us");
+    await cluster.kernel.sleep(20_000);
+    expect([...(await shownAt(cluster, "us")).keys()]).toEqual(["kept", "last"]);
+    expect(keysAt("us")).toEqual(["kept", "last"]);
   });
 });

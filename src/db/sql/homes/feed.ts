@@ -2,7 +2,7 @@ import type { HeldShard } from "../../../cluster/placement/shards/held-shard.ts"
 import { InputError } from "../../../core/kernel/assert.ts";
 import { Unavailable } from "../../../replica/api.ts";
 import { Mutex } from "../../../storage/mutex.ts";
-import type { KeptTable, TableSink, Watermark } from "../backend.ts";
+import type { KeptTable, StoredVectors, TableSink, Watermark } from "../backend.ts";
 import { Materializer } from "../materializer.ts";
 import type { TableRow } from "../rows.ts";
 import { type MaterializerParts, stateOf, type TableMaterializer } from "../table-state.ts";
@@ -28,6 +28,8 @@ export function mayFeed(held: HeldShard): boolean {
  *  does the work, so the rows are the same as in a table without a home. */
 export class Feed implements TableSink {
   readonly watermark: Watermark | null;
+  /** Empty, because the table replica lists the rows that are ahead of the watermark in `doubted`. */
+  readonly bound: StoredVectors = [];
   readonly doubted: readonly string[];
   /** Resolves with the reason when the feed has ended and reads no more. Never rejects. */
   readonly ended: Promise<string>;

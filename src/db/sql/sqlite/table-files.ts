@@ -6,9 +6,9 @@ import type { Env } from "../../../runtime/env/env.ts";
 import { Mutex } from "../../../storage/mutex.ts";
 import type { Connection } from "../../../storage/sqlite/connection.ts";
 import { SecureDelete, type SecureDeleteOptions } from "../../../storage/sqlite/secure-delete.ts";
-import type { Copied, KeptTable, Notes, TableFile, TableFiles, Watermark } from "../backend.ts";
+import type { Copied, KeptTable, Notes, StoredVectors, TableFile, TableFiles, Watermark } from "../backend.ts";
 import type { TableRow } from "../rows.ts";
-import { watermarkFrom, watermarkText } from "../watermarks.ts";
+import { boundFrom, boundText, watermarkFrom, watermarkText } from "../watermarks.ts";
 import { Copier } from "./copier.ts";
 import { dataFileOf, fileOf, folderOf } from "./paths.ts";
 import { schemaOf } from "./schema.ts";
@@ -16,8 +16,8 @@ import { SqliteRows } from "./table-rows.ts";
 
 // The life cycle of the files of materialized tables.
 
-/** The version of the file format. If it changes, all tables are built again. */
-const FORMAT = 2;
+/** The version of the file format. If it changes, all tables are built again. Version 2 had no bound. */
+const FORMAT = 3;
 /** Notes are the rows of `_facts` whose names begin with this prefix. */
 const NOTE = "note ";
 
@@ -92,6 +92,7 @@ type EraseOptions = Pick<SecureDeleteOptions, "path" | "onFailure" | "everyMs">;
 
 class SqliteTable implements TableFile {
   readonly watermark: Watermark | null;
+  readonly bound: StoredVectors;
   readonly notes: ReadonlyMap<string, string>;
   readonly #rows: SqliteRows;
   readonly #beginCopy: () => Copier | null;
@@ -111,6 +112,7 @@ class SqliteTable implements TableFile {
     this.#secureDelete = new SecureDelete({ ...eraseOptions, writer: rows.connection, inTurn });
     this.#rows = rows;
     this.watermark = watermarkFrom(metadata.get("mark"));
+    this.bound = boundFrom(metadata.get("bound"));
     const notes = [...metadata].filter(([name]) => name.startsWith(NOTE));
     this.notes = new Map(notes.map(([name, text]) => [name.slice(NOTE.length), text]));
     this.#beginCopy = beginCopy;
@@ -178,16 +180,20 @@ class SqliteTable implements TableFile {
     return this.#write(() => this.#rows.fill(after, upTo, rows));
   }
 
-  async write(rows: readonly TableRow[], gone: readonly string[], watermark: Watermark | null): Promise<void> {
-    if (rows.length + gone.length === 0 && watermark === null) return;
-    await this.#transaction(
-      async () => {
-        await this.#rows.put(rows);
-        await this.#rows.delete(gone);
-        if (watermark) await setMetadata(this.#rows.connection, "mark", watermarkText(watermark));
-      },
-      rows.length + gone.length + Number(watermark !== null) === 1,
-    );
+  async write(
+    rows: readonly TableRow[],
+    gone: readonly string[],
+    watermark: Watermark | null,
+    bound?: StoredVectors,
+  ): Promise<void> {
+    const changes = rows.length + gone.length + Number(watermark !== null) + Number(bound !== undefined);
+    if (changes === 0) return;
+    await this.#transaction(async () => {
+      await this.#rows.put(rows);
+      await this.#rows.delete(gone);
+      if (watermark) await setMetadata(this.#rows.connection, "mark", watermarkText(watermark));
+      if (bound) await setMetadata(this.#rows.connection, "bound", boundText(bound));
+    }, changes === 1);
   }
 
   writeNoted(rows: readonly TableRow[], gone: readonly string[], notes: Notes): Promise<void> {
