@@ -81,6 +81,8 @@ export default defineConfig({
     // Real nodes on a busy machine take long to start: a time-out is there for what hangs. Long tests set their own.
     testTimeout: 240_000,
     hookTimeout: 240_000,
+    // The default of 1 s is less than one CLI process needs on a busy machine.
+    expect: { poll: { timeout: 60_000 } },
     allowOnly: false,
     setupFiles: [
       "test/each-file.setup.ts",

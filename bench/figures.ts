@@ -27,8 +27,8 @@ interface Options {
   readonly root: string | undefined;
 }
 
-/** Returns whether all benchmarks succeeded. */
-export async function measureFigures(args: string[]): Promise<boolean> {
+/** Returns whether all benchmarks succeeded. `measure` runs one benchmark, and rejects if it fails. */
+export async function measureFigures(args: string[], measure: typeof runApart = runApart): Promise<boolean> {
   const { names, resume, quick, root } = parse(args);
   const dir = join(root ?? ROOT, REPORTS);
   const fileOf = (name: string): string => join(dir, `${name}.json`);
@@ -48,7 +48,7 @@ export async function measureFigures(args: string[]): Promise<boolean> {
       const verb = report ? "kept" : "measured";
       if (!report) {
         progress(`${nth("benchmark", i, names.length)}: ${name}`);
-        report = { ...(await runApart(name, quick)), ...(hasCodeOf(commit) && { commit }) };
+        report = { ...(await measure(name, quick)), ...(hasCodeOf(commit) && { commit }) };
         writeFileSync(fileOf(name), JSON.stringify(report));
       }
       publishReports([report], root);

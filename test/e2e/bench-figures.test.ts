@@ -29,20 +29,31 @@ it("runs exactly the benchmarks that have a marked table in the manual", async (
   expect([...(await built("catalog")).PUBLISHED].sort()).toEqual(marks?.sort());
 });
 
-it("continues after a benchmark that fails, publishes the others, and resumes with the failed one", RUN, () => {
+it("continues after a benchmark that fails, publishes the others, and resumes with the failed one", async () => {
+  const { measureFigures } = await built("figures");
+  const [machine, commit] = [(await built("machine")).machineLine(), (await built("checkout")).commitOfCheckout()];
   const root = copyOfManual();
-  // `redis` fails without its programs.
-  const env = { ...process.env, PATH: root };
   const names = ["redis", "key-server", "small-objects"];
-  const first = figures(root, names, env);
-  expect(first).toMatchObject({ status: 1, stdout: expect.stringContaining("Failed: redis.") });
-  const manual = readFileSync(join(root, MANUAL), "utf8");
-  expect(manual).toContain("The node had 1,000 certificates.");
-  expect(manual).toContain("The client offered 100 requests a second for 1 s");
+  /** Runs `figures` with stubs for the benchmarks, of which one may fail. */
+  const run = async (failing: string | null, ...flags: string[]) => {
+    const measured: string[] = [];
+    const isComplete = await measureFigures([...names, "--root", root, ...flags], async (bench: string) => {
+      measured.push(bench);
+      if (bench === failing) throw new Error("it is broken");
+      return { bench, machine, commit, peers: [], figures: [{ name: `stub of ${bench}`, value: 1, unit: "ms" }] };
+    });
+    const manual = readFileSync(join(root, MANUAL), "utf8");
+    return { isComplete, measured, published: names.filter((name) => manual.includes(`| stub of ${name} | 1 ms |`)) };
+  };
+  expect(await run("redis")).toEqual({ isComplete: false, measured: names, published: names.slice(1) });
+  expect(await run(null, "--resume")).toEqual({ isComplete: true, measured: ["redis"], published: names });
+});
 
-  const { stdout } = figures(root, [...names, "--resume"], env);
-  expect(stdout).toMatch(/^redis: FAILED.*\nkey-server: kept.*\nsmall-objects: kept/);
-  expect(readFileSync(join(root, MANUAL), "utf8")).toBe(manual);
+it("names a benchmark whose process fails, and fails too", RUN, () => {
+  // `redis` fails without its programs.
+  const root = copyOfManual();
+  const ended = figures(root, ["redis"], { ...process.env, PATH: root });
+  expect(ended).toMatchObject({ status: 1, stdout: expect.stringContaining("Failed: redis.") });
 });
 
 it("publishes the share of requests that succeed through each fault, and the load of two clusters", RUN, () => {

@@ -35,10 +35,13 @@ test("the token on a node's disk makes the first one, which says at every node w
   expect(await run(token, "kv", "put", "shop", "a", "1")).toMatchObject({ code: 0 });
   const denied = await run(token, "token", "ls");
   expect(denied).toMatchObject({ code: 4, stderr: expect.stringContaining('"ci" lacks the right to admin') });
+  // Another node accepts a new token only when it has applied the change of the configuration.
+  const headers = { authorization: `Bearer ${token}` };
+  await expect.poll(async () => (await fetch(`${cluster.node("us").url}/v1/kv/shop/a`, { headers })).status).toBe(200);
   const client = connect({ nodes: [cluster.node("us").url], token });
   await client.bucket<Record<string, { register: number }>>("shop").at("b").set(2);
   const why = async (): Promise<string> => (await run(token, "explain", "shop", "b", "--json")).stdout;
-  await expect.poll(why, { timeout: 20_000 }).toContain('"author":"ci"');
+  await expect.poll(why).toContain('"author":"ci"');
   const id = token.split(".")[0] ?? "";
   expect((await run("", "token", "ls", "--token-file", disk)).stdout).toContain(`${id}\tvalid\tci\twriter`);
   expect(await run("", "token", "revoke", id, "--token-file", disk)).toMatchObject({ code: 0 });
@@ -106,12 +109,12 @@ test("editors write under their token's name, as far as it lets them", async () 
   try {
     const text = open("today", writer);
     text.insert(0, "written");
-    await expect.poll(() => String(readers.getText("text")), { timeout: 20_000 }).toBe("written");
+    await expect.poll(() => String(readers.getText("text"))).toBe("written");
     readers.getText("text").insert(0, "never ");
     open("other", "abcd.this-is-nobody-s-token");
-    await expect.poll(() => refused, { timeout: 20_000 }).toHaveLength(1);
+    await expect.poll(() => refused).toHaveLength(1);
     text.insert(7, " on");
-    await expect.poll(() => String(readers.getText("text")), { timeout: 20_000 }).toContain(" on");
+    await expect.poll(() => String(readers.getText("text"))).toContain(" on");
     const headers = { authorization: `Bearer ${reader}`, accept: "text/plain" };
     const path = `${cluster.node("eu").url}/v1/documents/notes/today`;
     expect(await (await fetch(`${path}?field=text`, { headers })).text()).toBe("written on");
