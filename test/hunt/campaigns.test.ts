@@ -1,9 +1,24 @@
 import { readFileSync } from "node:fs";
 import { expect, it } from "vitest";
 import { MIX_NAMES } from "../sim/mixes.ts";
-import { codeOnly, readTree } from "../tidy/tree.ts";
+import { importsOf, readTree } from "../tidy/tree.ts";
 import { campaignsIn } from "./campaigns.ts";
-import { COVERED_BY, randomFiles } from "./random-files.ts";
+import { randomFiles } from "./random-files.ts";
+
+/** For the calls of seedsFor in test files that the hunt doesn't run: the campaign that tries the same cases. */
+const CAMPAIGN_OF_SEEDS: Readonly<Record<string, string>> = {
+  simulator: "sim:small",
+  "simulator, long": "sim:long",
+  Raft: "sim:raft",
+  "five rules": "sim:devices",
+  "five rules with a focus": "sim:devices:focused",
+  S3: "sim:objects",
+  "S3 in homes": "sim:objects:homes",
+  files: "sim:objects:files",
+  folds: "sim:folds",
+  Redis: "sim:redis",
+  "control plane": "control-plane",
+};
 
 const tree = readTree(".");
 const campaigns = campaignsIn(".");
@@ -29,17 +44,19 @@ it("each mix is hunted, and the mixes get half of the time", () => {
   expect(weightOf(/^mix:/) / weightOf(/./)).toBeCloseTo(0.5);
 });
 
-it("each call of seedsFor is in a hunted test file, or has a campaign of its own", () => {
-  const calls = tree
-    .filter(({ path }) => /^test\/(?!seed\.).*\.ts$/.test(path) && !hunted.has(path))
-    .map(({ path, text }) => [path, codeOnly(text).match(/\bseedsFor\(/g)?.length ?? 0] as const)
-    .filter(([, count]) => count > 0);
-  const covered = Object.entries(COVERED_BY).filter(([path]) => !path.startsWith("test/sim/seeds"));
-  expect(Object.fromEntries(calls)).toEqual({
-    ...Object.fromEntries(covered.filter(([path]) => !path.includes("fuzz")).map(([path, by]) => [path, by.length])),
-    "test/sim/seeds.ts": COVERED_BY["test/sim/seeds.test.ts"]?.length,
-  });
-  expect(Object.values(COVERED_BY).flatMap((by) => by.filter((name) => !names.includes(name)))).toEqual([]);
+it("each name given to seedsFor is in a hunted test file, or has a campaign of its own", () => {
+  const { seeded } = randomFiles(tree);
+  const loaded = new Set(seeded);
+  for (const path of loaded)
+    for (const file of tree.filter((one) => one.path === path && path.startsWith("test/")))
+      for (const { target } of importsOf(file)) loaded.add(target);
+  const others = tree.filter(({ path }) => /^test\/(?!seed\.|hunt\/).*\.ts$/.test(path) && !loaded.has(path));
+  const calls = others.flatMap(({ text }) =>
+    [...text.matchAll(/\bseedsFor\(\s*["`]?([^"`]*)/g)].map(([, name]) => name),
+  );
+  expect(seeded.filter((path) => !hunted.has(path))).toEqual([]);
+  expect(calls.sort()).toEqual(Object.keys(CAMPAIGN_OF_SEEDS).sort());
+  expect(Object.values(CAMPAIGN_OF_SEEDS).filter((name) => !names.includes(name))).toEqual([]);
 });
 
 it("a new randomized test file is found, also if it gets its cases from a helper", () => {

@@ -2,19 +2,20 @@
 
 import { codeOnly, importsOf, type Source } from "../tidy/tree.ts";
 
-/** Randomized test files that the hunt doesn't run as files, because these campaigns try the same cases in a warm process. */
-export const COVERED_BY: Readonly<Record<string, readonly string[]>> = {
-  "test/api/redis/seeds.test.ts": ["sim:redis"],
-  "test/api/s3/home-seeds.test.ts": ["sim:objects:homes"],
-  "test/api/s3/seeds.test.ts": ["sim:objects", "sim:objects:files"],
-  "test/cluster/control-plane/campaign.test.ts": ["control-plane"],
-  "test/core/raft/seeds.test.ts": ["sim:raft"],
-  "test/fuzz/fuzz.test.ts": ["fuzz"],
-  "test/sim/five-rules/five-rules.test.ts": ["sim:devices", "sim:devices:focused"],
-  "test/sim/folds/folds.test.ts": ["sim:folds"],
-  "test/sim/seeds-2.test.ts": ["sim:small", "sim:long"],
-  "test/sim/seeds.test.ts": ["sim:small", "sim:long"],
-};
+/** These files don't run, because a campaign of campaigns.ts tries the same cases in a warm process. */
+const WITH_OWN_CAMPAIGN: readonly string[] = [
+  "api/redis/seeds",
+  "api/s3/home-seeds",
+  "api/s3/seeds",
+  "cluster/control-plane/campaign",
+  "core/raft/seeds",
+  "fuzz/fuzz",
+  "sim/first-seeds",
+  "sim/five-rules/five-rules",
+  "sim/folds/folds",
+  "sim/seeds",
+  "sim/seeds-2",
+].map((name) => `test/${name}.test.ts`);
 
 /** A seed doesn't repeat the timing of real processes. The others test the tests: `npm run mutants` tries every planted bug. */
 const NOT_HUNTED = /^test\/(?:e2e\/|mutants\/|hunt\/|gate\/|seed\.test\.ts$)/;
@@ -33,7 +34,7 @@ export function randomFiles(tree: readonly Source[]): RandomFiles {
     imports.get(path)?.includes("test/seed.ts") === true && /\b(?:seedsFor|rngFor|SEED)\b/.test(codeOnly(text));
   const testsThatLoad = (files: readonly Source[]): string[] =>
     withImporters(files, imports).filter(
-      (path) => path.endsWith(".test.ts") && !NOT_HUNTED.test(path) && !(path in COVERED_BY),
+      (path) => path.endsWith(".test.ts") && !NOT_HUNTED.test(path) && !WITH_OWN_CAMPAIGN.includes(path),
     );
   const seeded = testsThatLoad(code.filter(takesSeeds));
   const laws = testsThatLoad(code.filter(({ path }) => imports.get(path)?.includes("fast-check")));
