@@ -3,7 +3,6 @@ import { defineConfig, type TestProjectInlineConfiguration } from "vitest/config
 import { BaseSequencer, type TestSpecification } from "vitest/node";
 import { WITHOUT_HOME } from "./test/api/http/in-home/exceptions.ts";
 import { built, IN_DIST } from "./test/built.plugin.ts";
-import { seedOfCommit } from "./test/commit.ts";
 import { cpuTimes } from "./test/cpu-times.ts";
 import { ALONE, ISOLATED, LAST, QUICK } from "./test/tiers.ts";
 import { V8_FLAGS } from "./test/v8-flags.ts";
@@ -13,18 +12,15 @@ const ROOT = import.meta.dirname;
 /** Whether tests import dist/ in place of the sources. `npm test` and `npm run test:all` build it first. */
 const IS_BUILT = process.env.TEST_BUILT === "1" || /^test(?::all)?$/.test(process.env.npm_lifecycle_event ?? "");
 
-// Each commit tries other random cases, and tries the same ones again.
-process.env.TEST_SEED = String(seedOfCommit(ROOT));
-
-/** Starts the most expensive files first, so that no worker waits for another one at the end. */
+/** Starts the most expensive files first, so that no worker waits for another one at the end. The order doesn't depend on
+ *  earlier runs, as Vitest's own order does. */
 class ExpensiveFirst extends BaseSequencer {
   override async sort(files: TestSpecification[]): Promise<TestSpecification[]> {
     const seconds = cpuTimes(ROOT);
     const cost = (file: TestSpecification): number => seconds.get(relative(ROOT, file.moduleId)) ?? 0;
-    const sorted = await super.sort(files);
-    const projects = [...new Set(sorted.map((file) => file.project.name))];
+    const projects = [...new Set((await super.sort(files)).map((file) => file.project.name))];
     const place = (file: TestSpecification): number => projects.indexOf(file.project.name);
-    return sorted.sort((a, b) => place(a) - place(b) || cost(b) - cost(a));
+    return [...files].sort((a, b) => place(a) - place(b) || cost(b) - cost(a) || (a.moduleId < b.moduleId ? -1 : 1));
   }
 }
 

@@ -24,10 +24,7 @@ export default class CountReporter {
       ms: timeOf(module.diagnostic()),
       cpuMs: module.meta().cpuMs ?? 0,
     }));
-    writeFileSync(
-      process.env.CI_COUNTS,
-      JSON.stringify({ passed, failures, ran, skipped, files, seed: process.env.TEST_SEED }),
-    );
+    writeFileSync(process.env.CI_COUNTS, JSON.stringify({ passed, failures, ran, skipped, files }));
   }
 }
 

@@ -11,7 +11,7 @@ const IS_FULL_RUN = process.env.TEST_ALL === "1";
 const NEEDS_DATA = "needs external data:";
 /** What the gate leaves out besides whole files. */
 const ONLY_IN_FULL_RUN = [
-  "most fresh seeds, fuzzer inputs and planted bugs",
+  "more seeds, fuzzer inputs and planted bugs",
   "the simulator's long seed, and the fuzzer's check of heap growth",
   "upgrades from releases before the newest one",
   "the package's build by `prepack`, and its installation from git",
@@ -44,7 +44,7 @@ if (!IS_FULL_RUN) {
 }
 for (const tests of byFile(withoutData))
   console.log(`ci: skipped: ${tests.length} tests of ${fileOf(tests[0])}: ${tests[0].note}`);
-console.log(`ci: TEST_SEED=${parts[0].seed}${IS_FULL_RUN ? " TEST_ALL=1" : ""} repeats the random cases of this run`);
+if (process.env.TEST_SEED) console.log(`ci: TEST_SEED=${process.env.TEST_SEED} has replaced the default seed`);
 for (const failure of failures) console.log(`ci: failed: ${failure.slice(0, 1000)}`);
 const passed = parts.reduce((sum, part) => sum + part.passed, 0);
 console.log(

@@ -11,7 +11,7 @@ fc.configureGlobal({ seed: SEED });
 // Simulated nodes have 8 partitions. With the 64 of real nodes (SIM_PARTITION_BITS=6), an idle cluster costs more than twice as much.
 process.env.SIM_PARTITION_BITS ??= "3";
 
-// A randomized test has its seeds in its name. If it fails, its error says how to get the same seeds on any commit.
+// A randomized test has its seeds in its name. If it fails, its error says how to get the same seeds again.
 afterEach(({ task }) => {
   const error = task.result?.errors?.[0];
   if (!error || !/\bseeds? \d/.test(task.fullTestName)) return;

@@ -4,7 +4,7 @@ import { forEachSeed, nameSeeds, seedsFor } from "./seed.ts";
 const seedsOf = (seed: number, isFullRun: boolean): number[] =>
   seedsFor("a", { regression: [7, 3], gate: 2, all: 5 }, { seed, isFullRun });
 
-it("regression seeds come first, and the fresh ones depend on TEST_SEED", () => {
+it("regression seeds come first, and the further ones depend on TEST_SEED", () => {
   const one = seedsOf(1, false);
   const other = seedsOf(2, false);
   expect(one).toHaveLength(4);
@@ -18,7 +18,7 @@ it("a full run begins with the seeds of the gate", () => {
   expect(full.slice(0, 4)).toEqual(seedsOf(1, false));
 });
 
-it("a campaign's variable sets the number of fresh seeds, and must be a number", () => {
+it("a campaign's variable sets the number of further seeds, and must be a number", () => {
   expect(seedsFor("a", { regression: [7], gate: 1, all: 2, campaign: "9" })).toHaveLength(10);
   expect(() => seedsFor("a", { gate: 1, all: 2, campaign: "1..9" })).toThrow('"1..9" is not a number of seeds');
 });

@@ -1,22 +1,22 @@
 import { createHash } from "node:crypto";
 import { type Rng, seededRng } from "../src/core/kernel/rng.ts";
 
-/** The seed of all random tests. vitest.config.ts derives it from the commit hash, unless TEST_SEED is set. */
+/** The seed of all random tests. It is fixed, so that all commits run the same cases. `npm run hunt` sets TEST_SEED to try others. */
 export const SEED: number = Number(process.env.TEST_SEED ?? 1);
 
-/** Whether randomized tests try many fresh seeds, as in `.ci/run --all`. The gate, `.ci/run`, tries few. */
+/** Whether randomized tests try many further seeds, as in `.ci/run --all`. The gate, `.ci/run`, tries few. */
 export const IS_FULL_RUN: boolean = process.env.TEST_ALL === "1";
 
-/** Fresh seeds start in this range: above the seeds that people type, and below 1,000,000, where the schedules of the
+/** Further seeds start in this range: above the seeds that people type, and below 1,000,000, where the schedules of the
  *  five rules change their meaning. */
-const FRESH_START = { min: 10_000, max: 900_000 };
+const FURTHER_START = { min: 10_000, max: 900_000 };
 
 export interface SeedPlan {
-  /** Seeds that run on every commit: they have found a bug, or they reach a case that the test asserts. */
+  /** Seeds that run with any TEST_SEED: they have found a bug, or they reach a case that the test asserts. */
   readonly regression?: readonly number[];
-  /** The number of fresh seeds in the gate. */
+  /** The number of further seeds in the gate. */
   readonly gate: number;
-  /** The number of fresh seeds in a full run. */
+  /** The number of further seeds in a full run. */
   readonly all: number;
   /** The value of the test's own environment variable. If it is set, it replaces both numbers. */
   readonly campaign?: string | undefined;
@@ -31,13 +31,13 @@ export function rngFor(name: string): Rng {
 }
 
 /**
- * The seeds of a randomized test: its regression seeds, and then fresh ones that depend only on SEED and on `name`.
+ * The seeds of a randomized test: its regression seeds, and then further ones that depend only on SEED and on `name`.
  *
  *     seedsFor("stock", { regression: [4], gate: 2, all: 4 })
  *     // the gate:    4, 52817, 52818
  *     // a full run:  4, 52817, 52818, 52819, 52820
  *
- * Fresh seeds are consecutive. So a full run includes the gate's seeds, a simulator that treats odd seeds or every
+ * Further seeds are consecutive. So a full run includes the gate's seeds, a simulator that treats odd seeds or every
  * fifth one differently gets each kind, and a simulator's `--seeds A..B` repeats them.
  */
 export function seedsFor(
@@ -47,7 +47,7 @@ export function seedsFor(
 ): number[] {
   const count = Number(campaign ?? (isFullRun ? all : gate));
   if (!Number.isInteger(count) || count < 0) throw new Error(`${name}: "${campaign}" is not a number of seeds`);
-  const first = FRESH_START.min + (hashOf(seed, name) % (FRESH_START.max - FRESH_START.min));
+  const first = FURTHER_START.min + (hashOf(seed, name) % (FURTHER_START.max - FURTHER_START.min));
   return [...regression, ...Array.from({ length: count }, (_, i) => first + i)];
 }
 

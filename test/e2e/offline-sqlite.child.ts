@@ -26,7 +26,7 @@ for (let n = 0; run; n++) {
     if (n === 10) at(`file/${run}`).attach(Buffer.alloc(1_200_000, key), { type: "text/plain" });
   });
   writeSync(1, `${key} ${copy.status}\n`);
-  await sleep(Math.random() * 10);
+  await sleep((7 * n) % 10);
 }
 
 await copy.arrived();

@@ -11,7 +11,7 @@ function summarize({ leftOut = "", skipped = [] as object[] }) {
   mkdirSync(join(cwd, "test"));
   for (const name of ["a", "b"]) writeFileSync(join(cwd, `test/${name}.test.ts`), "");
   const files = [{ path: "test/a.test.ts", ms: 1, cpuMs: 1 }];
-  writeFileSync(join(cwd, "part"), JSON.stringify({ passed: 3, failures: [], ran: [], skipped, files, seed: "7" }));
+  writeFileSync(join(cwd, "part"), JSON.stringify({ passed: 3, failures: [], ran: [], skipped, files }));
   writeFileSync(join(cwd, "part.status"), "0");
   const env = { ...process.env, CI_LEFT_OUT: leftOut, TEST_ALL: "0" };
   const args = [resolve(".ci/summary.mjs"), ".", "part"];

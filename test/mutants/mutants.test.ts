@@ -1,21 +1,27 @@
 import { existsSync } from "node:fs";
-import { afterAll, describe, expect, it } from "vitest";
-import { IS_FULL_RUN, rngFor, SEED } from "../seed.ts";
-import type { Mutant } from "./mutant.ts";
+import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { IS_FULL_RUN } from "../seed.ts";
 import { MODEL_NAMES, MUTANTS } from "./mutants.ts";
 import { ofTheGossip } from "./of-the-gossip.ts";
 import { NOT_EXPRESSIBLE } from "./of-the-rules.ts";
 import { controlsOf, MutantRunner, patchedSources } from "./runner.ts";
 
-// Each commit tries other planted bugs, chosen by its seed. All of them: npm run -s mutants.
-const rng = rngFor("mutants");
-const SAMPLE = Array.from({ length: IS_FULL_RUN ? 4 : 1 }, () => MUTANTS[rng.below(MUTANTS.length)] as Mutant);
+// A bug for each main kind of finder. All of them: npm run -s mutants.
+const NAMES = [
+  "quorum-of-the-later-owners-only",
+  ...(IS_FULL_RUN ? ["vector-after-repair", "raft-old-term-by-count", "answers-before-commit"] : []),
+];
+const SAMPLE = MUTANTS.filter(({ name }) => NAMES.includes(name));
 
-describe(`a sample of planted bugs (seed ${SEED})`, { timeout: 900_000 }, () => {
-  const runner = new MutantRunner();
+describe("a sample of planted bugs", { timeout: 900_000 }, () => {
+  let runner: MutantRunner;
+  beforeAll(() => {
+    runner = new MutantRunner();
+  });
   afterAll(() => runner.close());
 
   it("has finders that find nothing in the unchanged code", async () => {
+    expect(SAMPLE).toHaveLength(NAMES.length);
     for (const finder of controlsOf(SAMPLE)) expect(await runner.control(finder, 15_000)).toBeNull();
   });
 

@@ -8,7 +8,7 @@ export interface Ended {
   readonly stderr: string;
 }
 
-/** Runs a program with this Node. The seeds are fixed, so that a bug which was found once is found on each commit. */
+/** Runs a program with this Node. TEST_SEED and TEST_ALL are reset, because each planted bug is known to be found with the defaults. */
 export function runNode(args: readonly string[], cwd: string, timeoutMs: number): Promise<Ended> {
   const env = { ...process.env, TEST_SEED: "1", TEST_ALL: "0" };
   const options = { cwd, timeout: timeoutMs, killSignal: "SIGKILL", env } as const;

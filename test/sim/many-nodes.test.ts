@@ -4,7 +4,7 @@ import { simulate } from "./simulate.ts";
 
 // More seeds: npm run -s sim -- --small --nodes 12 --seeds A..B
 
-// The gate tries one of the two sizes, chosen by the commit.
+// The gate tries one of the two sizes, and the hunt both.
 const IN_GATE = SEED % 2 === 0 ? 9 : 12;
 
 it.each(
