@@ -52,3 +52,14 @@ jobs:
         run: .ci/run
       - if: github.ref_type == 'tag'
         run: .ci/run --all
+
+  # An open failure blocks a release, and no other commit.
+  release:
+    if: github.ref_type == 'tag'
+    runs-on: ubuntu-latest
+    timeout-minutes: 5
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - run: node .ci/open-failures.mjs
