@@ -181,14 +181,14 @@ function compare(
   // Garbage collection keeps writing during and after the final backup, and a slow clock gives such an entry a time before that backup.
   const isExpected = (write: Written): boolean => write.atMs <= requestedMs || isIn(all, write);
   for (const [id, writes] of ledger.byKey) {
-    // Of what no disk has any more, a backup may have a part.
-    if (writes.some(({ lost }) => lost)) continue;
     const then = writes
       .filter(isExpected)
       .filter((write) => (!isAll && write.entry.stamp.hlc.ms <= atMs) || isIn(covered, write));
     const wanted = [...liveCells(then).keys()].sort();
     const shown = [...(found.get(id) ?? [])].sort();
-    if (String(wanted) !== String(shown))
+    // Of what no disk has any more, a backup may have a part.
+    const lost = writes.find((write) => write.lost);
+    if (String(wanted) !== String(shown) && !violations.excuses.forLost("backup-differs", lost))
       violations.add("backups have the data of then", `${id} as of ${atMs} has ${shown}, and had ${wanted}`);
   }
 }

@@ -18,16 +18,11 @@ interface Confirmed {
 /** Adds elements at `w=node`, and reads with `maxStaleness`: what was confirmed longer ago is there, or its writer is named as late. */
 export class BoundedReads implements Customer {
   readonly #asker: Asker;
-  readonly #isForgetful: boolean;
   readonly #confirmed: Confirmed[] = [];
-  /** The processes that ran when each write was confirmed. */
-  readonly #processes = new Map<string, ReadonlyMap<string, unknown>>();
   readonly #missing: { readonly name: string; readonly text: string }[] = [];
 
-  /** @param isForgetful a disk may go back while its node is down */
-  constructor(asker: Asker, isForgetful: boolean) {
+  constructor(asker: Asker) {
     this.#asker = asker;
-    this.#isForgetful = isForgetful;
   }
 
   async work(untilMs: number): Promise<void> {
@@ -44,7 +39,6 @@ export class BoundedReads implements Customer {
   async #write(name: string): Promise<void> {
     const { cluster, rng, nodes } = this.#asker;
     const key = pick(KEYS, rng);
-    this.#processes.set(name, new Map(cluster.names.map((node) => [node, cluster.member(node).running])));
     const ask = { method: "POST", path: `${opsPath(key)}?w=node`, headers: { "starling-reason": name } };
     const answer = await this.#asker.once(pick(nodes, rng), {
       ...ask,
@@ -75,21 +69,19 @@ export class BoundedReads implements Customer {
   #isExcused({ name, key }: Confirmed, answer: Answer, late: readonly string[]): boolean {
     const { cluster, replicas } = this.#asker;
     const replica = this.#asker.replicaOf(key);
-    const writer = replicas.all.flatMap(({ ledger }) => ledger.byTag.get(name) ?? [])[0]?.node;
-    if (writer === undefined) return false;
-    const hasRestarted = this.#processes.get(name)?.get(writer) !== cluster.member(writer).running;
+    const [write] = replicas.all.flatMap(({ ledger }) => ledger.byTag.get(name) ?? []);
+    if (!write) return false;
+    const { node: writer } = write;
+    if (late.includes(writer)) return true;
+    if (replicas.excuses.forLostCopy("bounded-read-misses", write, writer, cluster.kernel.nowMs)) return true;
     const owners = replica.at(answer.headers.get("starling-node") ?? answer.node)?.owners;
-    const isRemoved = cluster.member(writer).hasLeft || owners?.all.every(({ id }) => id !== writer) === true;
-    return (
-      late.includes(writer) ||
-      (hasRestarted && this.#isForgetful) ||
-      isRemoved ||
-      replica.ledger.disks.givenUp.has(writer)
-    );
+    const isOwner = !replica.ledger.disks.givenUp.has(writer) && (owners?.all.some(({ id }) => id === writer) ?? true);
+    return !isOwner && replicas.excuses.forLimit("bounded-read-without-writer", write);
   }
 
   async check(violations: Violations): Promise<void> {
     for (const { name, text } of this.#missing)
-      if (!this.#asker.replicas.isLost(name)) violations.add("bounded reads are new", `${text}: it lacks ${name}`);
+      if (!this.#asker.replicas.excuseRequest("bounded-read-misses", name))
+        violations.add("bounded reads are new", `${text}: it lacks ${name}`);
   }
 }

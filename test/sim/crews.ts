@@ -30,13 +30,10 @@ export interface Possible {
 /** The sets that say who is in which team, and what the judge knows of them at a node. */
 export class Crews {
   readonly #asker: Asker;
-  readonly #isForgetful: boolean;
   #isFounded = false;
 
-  /** @param isForgetful a confirmed write may be lost in this run */
-  constructor(asker: Asker, isForgetful: boolean) {
+  constructor(asker: Asker) {
     this.#asker = asker;
-    this.#isForgetful = isForgetful;
   }
 
   async prepare(): Promise<void> {
@@ -113,9 +110,18 @@ export class Crews {
     };
   }
 
+  /** False once a disk has lost the write that added the founder, because a mirror may have read that disk. */
+  #isFounderKnown(): boolean {
+    const { replicas, cluster } = this.#asker;
+    const [write] = replicas.writesOf({ bucket: PROMISED, key: CREWS + LASTING });
+    if (!this.#isFounded || !write) return false;
+    const isExcused = (node: string): boolean =>
+      replicas.excuses.forLostCopy("team-member-unknown", write, node, cluster.kernel.nowMs);
+    return ![...write.lostAt.keys()].some(isExcused);
+  }
+
   #anything(name: string): Possible {
-    const isSure = this.#isFounded && !this.#isForgetful;
-    const lasting = name !== FOUNDER ? [[]] : isSure ? [[LASTING]] : [[LASTING], []];
+    const lasting = name !== FOUNDER ? [[]] : this.#isFounderKnown() ? [[LASTING]] : [[LASTING], []];
     const changing = [[], ...CHANGING.map((crew) => [crew]), CHANGING];
     return { crews: lasting.flatMap((one) => changing.map((some) => [...one, ...some])), isPresent: [true, false] };
   }

@@ -55,22 +55,11 @@ const MAKE: Readonly<Record<PromiseName, (asker: Asker, plan: Asked) => Customer
   undo: (asker, plan) => new Undoing(asker, hasSoundClocks(plan)),
   documents: (asker) => new Texts(asker),
   backups: (asker) => new Archivist(asker),
-  rules: (asker, plan) => new Persons(asker, hasSoundClocks(plan), hasAny(plan, FORGETFUL)),
-  devices: (asker, plan) => new Devices(asker, hasAny(plan, FORGETFUL)),
-  staleness: (asker, plan) => new BoundedReads(asker, hasAny(plan, GOING_BACK)),
-  followers: (asker, plan) => new EdgeClient(asker, hasAny(plan, FORGETFUL)),
+  rules: (asker, plan) => new Persons(asker, hasSoundClocks(plan)),
+  devices: (asker) => new Devices(asker),
+  staleness: (asker) => new BoundedReads(asker),
+  followers: (asker) => new EdgeClient(asker),
 };
-
-/** With these faults a write that was confirmed may be lost, or a node may forget a request's name. */
-const FORGETFUL: readonly Fault[] = [
-  ...(["rollback", "damage", "emptied", "remove", "wrong-clock"] as const),
-  ...(["emptied-shard", "old-directory", "holders", "absent-holder", "lost-mover"] as const),
-];
-
-/** With these faults a node may start with less than it had. */
-const GOING_BACK: readonly Fault[] = ["rollback", "damage", "emptied", "emptied-shard", "old-directory"];
-
-const hasAny = ({ faults }: Asked, some: readonly Fault[]): boolean => some.some((fault) => faults.has(fault));
 
 /** What a plan says of customers. */
 interface Asked {

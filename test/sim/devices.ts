@@ -1,8 +1,10 @@
+import type { Add } from "../../crdt/index.ts";
 import type { Offline } from "../../src/client/offline/types.ts";
 import { MARK_KEYS } from "../../src/core/kernel/device-mark-keys.ts";
 import { type Rng, shuffle } from "../../src/core/kernel/rng.ts";
 import type { Asker } from "./asker.ts";
 import { checkEdits, type DeviceEdit, type Final } from "./checkers/device-edits.ts";
+import type { Written } from "./checkers/disk-state.ts";
 import type { Violations } from "./checkers/history.ts";
 import { type Customer, PROMISED, recordPath } from "./customer.ts";
 import { DEVICE_KEYS, Phone, type Records } from "./phone.ts";
@@ -21,14 +23,11 @@ const TOLD_MS = 75_000;
 /** People who edit the same few records on phones, with the real offline client. */
 export class Devices implements Customer {
   readonly #asker: Asker;
-  readonly #mayForget: boolean;
-  readonly #edits: DeviceEdit[] = [];
+  readonly #edits: Edit[] = [];
   #people: readonly Person[] = [];
 
-  /** @param mayForget true if disks lose writes, or clocks are wrong */
-  constructor(asker: Asker, mayForget: boolean) {
+  constructor(asker: Asker) {
     this.#asker = asker;
-    this.#mayForget = mayForget;
   }
 
   async prepare(): Promise<void> {
@@ -46,7 +45,7 @@ export class Devices implements Customer {
     const listed = `/v1/kv/${PROMISED}?values&prefix=${DEVICE_KEYS}`;
     const { items } = (await cluster.getJson(node, listed)) as { items: { key: string; value: unknown }[] };
     const shown = new Map(items.map(({ key, value }) => [key, value]));
-    for (const person of this.#people) await person.check(shown, this.#mayForget, violations);
+    for (const person of this.#people) await person.check(shown, violations);
     const exported = await cluster.request(node, {
       method: "GET",
       path: `/v1/export?bucket=${PROMISED}&prefix=${DEVICE_KEYS}`,
@@ -60,9 +59,25 @@ export class Devices implements Customer {
       const [value, siblings = []] = [shown.get(key), lines.find((line) => line.key === key)?.siblings];
       const final: Final = { values: valuesOf(value, siblings), counts: Object(value) };
       const edits = this.#edits.filter((edit) => edit.key === key);
-      checkEdits(edits, final, this.#mayForget, violations);
+      checkEdits(edits, final, (edit) => writesOf(edit, this.#asker), violations);
     }
   }
+}
+
+interface Edit extends DeviceEdit {
+  readonly atMs: number;
+}
+
+/** The writes that nodes made for an edit. A delete carries no name, so each later delete of its record may be its write. */
+function writesOf({ name, key, isWrite, isCounted, atMs }: Edit, { replicas }: Asker): Written[] {
+  const isValue = ({ content }: Add): boolean => content.kind === "register";
+  const hasName = ({ path, content }: Add): boolean =>
+    path[0] === name || (content.kind === "register" && Buffer.from(content.bytes).toString() === JSON.stringify(name));
+  const isOwn = ({ entry: { adds } }: Written): boolean =>
+    isWrite || isCounted ? adds.some(hasName) : !adds.some(isValue);
+  return replicas
+    .writesOf({ bucket: PROMISED, key })
+    .filter((write) => write.entry.request !== undefined && write.atMs >= atMs && isOwn(write));
 }
 
 interface Line {
@@ -81,16 +96,16 @@ class Person {
   readonly #asker: Asker;
   readonly #rng: Rng;
   readonly #phone: Phone;
-  readonly #all: DeviceEdit[];
+  readonly #all: Edit[];
   /** The phone lists its refused edits by their times. */
-  readonly #own = new Map<number, DeviceEdit>();
+  readonly #own = new Map<number, Edit>();
   readonly #saw = new Map<Key, Set<string>>(KEYS.map((key) => [key, new Set()]));
   /** The edits whose counter has shown more than 1 while none waited. */
   readonly #shownTwice = new Set<string>();
   /** Edits that had no answer when the time was over. Nodes may take them later, after the checks have read their records. */
   #unsent = 0;
 
-  constructor(asker: Asker, name: string, all: DeviceEdit[]) {
+  constructor(asker: Asker, name: string, all: Edit[]) {
     this.name = name;
     this.#asker = asker;
     this.#rng = asker.rng.fork();
@@ -151,9 +166,10 @@ class Person {
       `e${this.name}${this.#own.size}`,
     ] as const;
     const saw = [...(this.#saw.get(key) ?? [])];
-    const edit = { device: this.name, name, key, isWrite, isCounted: key !== "dev-status", saw };
+    const atMs = this.#asker.cluster.kernel.nowMs;
+    const edit = { device: this.name, name, key, isWrite, isCounted: key !== "dev-status", saw, atMs };
     this.#all.push(edit);
-    this.#own.set(Math.floor(this.#asker.cluster.kernel.nowMs + aheadMs), edit);
+    this.#own.set(Math.floor(atMs + aheadMs), edit);
     if (key === "dev-status") return isWrite ? copy.at(key).set(name) : copy.at(key).delete();
     await copy.at(key).edit((it) => {
       it[name]?.increment();
@@ -167,13 +183,12 @@ class Person {
       const { value, siblings } = copy.at(key).shown;
       for (const text of valuesOf(value, siblings)) saw.add(text);
       for (const [name, count] of Object.entries(Object(value)))
-        if (typeof count === "number" && count > 1 && copy.unsent.length === 0)
-          this.#shownTwice.add(`${name} of ${key}`);
+        if (typeof count === "number" && count > 1 && copy.unsent.length === 0) this.#shownTwice.add(name);
     }
   }
 
   /** @param shown what nodes show in the end */
-  async check(shown: ReadonlyMap<string, unknown>, mayForget: boolean, violations: Violations): Promise<void> {
+  async check(shown: ReadonlyMap<string, unknown>, violations: Violations): Promise<void> {
     const { kernel } = this.#asker.cluster;
     const { copy } = this.#phone;
     if (this.#unsent > 0)
@@ -186,12 +201,24 @@ class Person {
         "changes are all told",
         `${this.name} has ${textOf(copy.at(key).now)} of ${key}, which is ${textOf(shown.get(key))}`,
       );
-    for (const edit of mayForget ? [] : this.#shownTwice)
-      violations.add("edits of devices count once", `${this.name} has shown ${edit} twice`);
+    for (const edit of this.#all.filter(({ name }) => this.#shownTwice.has(name)))
+      if (!writesOf(edit, this.#asker).some((write) => violations.excuses.forLost("device-edit-shown-twice", write)))
+        violations.add("edits of devices count once", `${this.name} has shown ${edit.name} of ${edit.key} twice`);
     for (const { at, slug } of copy.refused) Object.assign(this.#own.get(at.getTime()) ?? {}, { refusal: slug });
-    if (!mayForget && !copy.refused.some(({ key }) => key === TITLE))
+    if (!copy.refused.some(({ key }) => key === TITLE) && !this.#wasTitleLost(violations))
       violations.add("devices keep their edits", `${this.name} doesn't list its edit of ${TITLE} as refused`);
     this.#phone.kill();
+  }
+
+  /** True if a node accepted an increment of the title after its disk had lost the text, or after all disks had. */
+  #wasTitleLost({ excuses }: Violations): boolean {
+    const writes = this.#asker.replicas.writesOf({ bucket: PROMISED, key: TITLE });
+    const texts = writes.filter(({ entry }) => entry.stamp.reason === TITLE);
+    const isExcusedBy = (text: Written, { node, atMs, here }: Written): boolean =>
+      !here.has(text) &&
+      (excuses.forLost("device-edit-not-refused", text) ||
+        excuses.forLostCopy("device-edit-not-refused", text, node, atMs));
+    return writes.some((write) => !texts.includes(write) && texts.some((text) => isExcusedBy(text, write)));
   }
 }
 

@@ -107,9 +107,10 @@ export class Carts implements Customer {
   async check(violations: Violations): Promise<void> {
     // Behind a cut that is longer than the logs reach back, others may have removed what was prolonged there.
     if (!this.#isLongHistory) return;
+    const { replicas } = this.#asker;
     // A use that no disk has any more has prolonged nothing.
     for (const { element, use, text } of this.#carts.flatMap(({ early }) => early))
-      if (!this.#asker.replicas.isLost(element) && !this.#asker.replicas.isLost(use))
+      if (![element, use].some((tag) => replicas.excuseRequest("expiry-not-extended", tag)))
         violations.add("what was prolonged stays", `${text} lacked ${element}`);
     for (const { key, promised } of this.#carts) {
       const shown = await this.#asker.cluster.getJsonIfAny(pick(this.#asker.nodes, this.#asker.rng), recordPath(key));
@@ -118,9 +119,13 @@ export class Carts implements Customer {
       const writes = ledger.byKey.get(`${PROMISED}/${key}`) ?? [];
       for (const [name, elements] of promised) {
         const [write] = ledger.byTag.get(name) ?? [];
-        if (!write || write.lost || writes.some((later) => shortens(later, write))) continue;
+        if (!write || writes.some((later) => shortens(later, write))) continue;
         for (const element of elements)
-          if (!has.has(element) && !this.#asker.replicas.isLost(element))
+          if (
+            !has.has(element) &&
+            !replicas.excuses.forLost("expiry-not-extended", write) &&
+            !replicas.excuseRequest("request-missing", element)
+          )
             violations.add(
               "what was prolonged stays",
               `${key} lacks ${element}, which was there when ${name} gave it ${LONG}`,
@@ -165,7 +170,7 @@ export class Lasting implements Customer {
       const shown = await this.#asker.cluster.getJsonIfAny(node, recordPath("guests"));
       const has = new Set((shown as string[] | null) ?? []);
       for (const name of this.#told)
-        if (!has.has(name) && !this.#asker.replicas.isLost(name))
+        if (!has.has(name) && !this.#asker.replicas.excuseRequest("request-missing", name))
           violations.add("ends are not early", `guests at ${node} lacks ${name}, which lives ${LONG}`);
     }
   }

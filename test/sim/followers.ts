@@ -40,14 +40,12 @@ const KEYS = Array.from({ length: 24 }, (_, i) => `edge.${i}`);
  *  the follower must have exactly the owners' data. */
 export class EdgeClient implements Customer {
   readonly #asker: Asker;
-  readonly #isForgetful: boolean;
   readonly #confirmed: { readonly name: string; readonly key: string }[] = [];
-  readonly #missing: string[] = [];
+  readonly #missing: { readonly name: string; readonly text: string }[] = [];
   #session: Record<string, string> = {};
 
-  constructor(asker: Asker, isForgetful: boolean) {
+  constructor(asker: Asker) {
     this.#asker = asker;
-    this.#isForgetful = isForgetful;
   }
 
   async prepare(): Promise<void> {
@@ -92,14 +90,15 @@ export class EdgeClient implements Customer {
     const path = `${recordPath(key)}?r=session`;
     const answer = await this.#asker.once(EDGE, { method: "GET", path, headers: this.#session });
     if (answer?.status !== 200 && answer?.status !== 404) return;
-    if (!answer.text.includes(`"${name}"`)) this.#missing.push(`GET ${path} at ${EDGE} lacks ${name}`);
+    if (!answer.text.includes(`"${name}"`)) this.#missing.push({ name, text: `GET ${path} at ${EDGE} lacks ${name}` });
     const session = answer.headers.get("starling-session");
     if (session) this.#session = { "starling-session": session };
   }
 
   async check(violations: Violations): Promise<void> {
     const { cluster } = this.#asker;
-    if (!this.#isForgetful) for (const text of this.#missing) violations.add("followers follow", text);
+    for (const { name, text } of this.#missing)
+      if (!this.#asker.replicas.excuseRequest("session-read-misses", name)) violations.add("followers follow", text);
     const why = (): string | null => cluster.whyNotConverged([...cluster.names, EDGE], Number.POSITIVE_INFINITY);
     await cluster
       .until(() => why() === null, 60_000, "")

@@ -93,10 +93,10 @@ export class MoveWatch {
    *  that would change them. */
   #compare(state: ControlState, key: RowKey, old: SimReplica, next: SimReplica): void {
     const id = keyId(key);
-    const hasLost = ({ ledger }: SimReplica, before: ReadonlySet<Written>): boolean =>
-      (ledger.byKey.get(id) ?? []).some((write) => write.lost && !before.has(write));
+    const lossIn = ({ ledger }: SimReplica, before: ReadonlySet<Written>): Written | undefined =>
+      (ledger.byKey.get(id) ?? []).find((write) => write.lost && !before.has(write));
     // The mover may have read a write before it was lost. And nobody can notice a loss after the last round.
-    if (hasLost(old, this.#lost.atBegin) || hasLost(next, this.#lost.atClosing)) return;
+    const lost = lossIn(old, this.#lost.atBegin) ?? lossIn(next, this.#lost.atClosing);
     const textAt = ({ ledger }: SimReplica, nodes: readonly string[]): string => {
       const isThere = (write: Written): boolean => nodes.some((node) => isCovered(ledger.disk(node).vectors, write));
       return valuesText((ledger.byKey.get(id) ?? []).filter(isThere));
@@ -107,7 +107,7 @@ export class MoveWatch {
     const holders = serving(state, next.shard).filter(isSteady);
     for (const nodes of [...holders.map((node) => [node]), next.ledger.disks.nodes.filter(isSteady)]) {
       const found = textAt(next, nodes);
-      if (found === wanted || holders.length === 0) continue;
+      if (found === wanted || holders.length === 0 || this.#violations.excuses.forLost("move-differs", lost)) continue;
       const where = `${next.shard.name} at ${nodes.join(" and ")}`;
       this.#violations.add(
         "moves carry all, and no more",

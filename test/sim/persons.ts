@@ -52,10 +52,10 @@ export class Persons implements Customer {
   readonly #wrong: (readonly [invariant: string, text: string])[] = [];
   #issuerMs = 0;
 
-  constructor(asker: Asker, hasSoundClocks: boolean, isForgetful: boolean) {
+  constructor(asker: Asker, hasSoundClocks: boolean) {
     this.#asker = asker;
     this.#hasSoundClocks = hasSoundClocks;
-    this.#crews = new Crews(asker, isForgetful);
+    this.#crews = new Crews(asker);
     this.#issuer = simulatedIssuer(asker.cluster.kernel, () => this.#issuerMs);
     this.#devices = PERSONS.map((person) => ({ person, jwt: "", madeMs: 0, since: null, copy: new Set() }));
   }

@@ -9,7 +9,9 @@ const KEY = "minutes";
 /** Adds at `w=quorum`, and reads at `r=quorum`: what was answered before is there, from whichever side of a cut. */
 export class Quorums implements Customer {
   readonly #asker: Asker;
-  readonly #missing: { readonly names: readonly string[]; readonly text: string }[] = [];
+  /** When each write was confirmed. */
+  readonly #confirmedMs = new Map<string, number>();
+  readonly #missing: { readonly name: string; readonly text: string }[] = [];
 
   constructor(asker: Asker) {
     this.#asker = asker;
@@ -17,7 +19,6 @@ export class Quorums implements Customer {
 
   async work(untilMs: number): Promise<void> {
     const { cluster, rng, nodes } = this.#asker;
-    const answered: string[] = [];
     for (let i = 0; cluster.kernel.nowMs < untilMs; i++) {
       await cluster.kernel.sleep(1 + rng.below(THINK_MS));
       if (rng.below(2) === 0) {
@@ -25,8 +26,8 @@ export class Quorums implements Customer {
         const ask = { method: "POST", path: `${opsPath(KEY)}?w=quorum`, headers: { "starling-reason": name } };
         const body = { ops: [{ op: "add", elements: [name] }] };
         const answer = await this.#asker.once(pick(nodes, rng), { ...ask, body });
-        if (answer?.status === 200) answered.push(name);
-      } else await this.#read(pick(nodes, rng), [...answered]);
+        if (answer?.status === 200) this.#confirmedMs.set(name, cluster.kernel.nowMs);
+      } else await this.#read(pick(nodes, rng), [...this.#confirmedMs.keys()]);
     }
   }
 
@@ -34,20 +35,24 @@ export class Quorums implements Customer {
     const answer = await this.#asker.once(node, { method: "GET", path: `${recordPath(KEY)}?r=quorum` });
     if (!answer || (answer.status !== 200 && answer.status !== 404)) return;
     const has = new Set(answer.status === 200 ? (JSON.parse(answer.text) as string[]) : []);
-    const names = before.filter((name) => !has.has(name));
     const text = `at ${node}, ${Math.round(this.#asker.cluster.kernel.nowMs)} ms`;
-    if (names.length > 0) this.#missing.push({ names, text });
+    for (const name of before) if (!has.has(name) && !this.#isWithoutHolder(name)) this.#missing.push({ name, text });
+  }
+
+  /** True if a holder that had confirmed this write has been given up. Fewer than half of the holders may then have the write. */
+  #isWithoutHolder(name: string): boolean {
+    const { ledger, isShard } = this.#asker.replicaOf(KEY);
+    const [write] = ledger.byTag.get(name) ?? [];
+    if (!isShard || !write) return false;
+    const hadConfirmed = (node: string): boolean =>
+      (write.everAt.get(node) ?? Number.POSITIVE_INFINITY) <= (this.#confirmedMs.get(name) ?? 0);
+    const { excuses } = this.#asker.replicas;
+    return [...ledger.disks.givenUp].some(hadConfirmed) && excuses.forLimit("quorum-read-without-holder", write);
   }
 
   async check(violations: Violations): Promise<void> {
-    const { replicas } = this.#asker;
-    const { ledger, isShard } = this.#asker.replicaOf(KEY);
-    // Without a holder that was given up, fewer than half of the holders may have a write.
-    const isGivenUp = (name: string): boolean =>
-      isShard && [...ledger.disks.givenUp].some((node) => ledger.byTag.get(name)?.[0]?.everAt.has(node));
-    for (const { names, text } of this.#missing)
-      for (const name of names)
-        if (!replicas.isLost(name) && !isGivenUp(name))
-          violations.add("quorum reads are new", `${text}: ${name} was answered at w=quorum, and r=quorum lacks it`);
+    for (const { name, text } of this.#missing)
+      if (!this.#asker.replicas.excuseRequest("quorum-read-misses", name))
+        violations.add("quorum reads are new", `${text}: ${name} was answered at w=quorum, and r=quorum lacks it`);
   }
 }

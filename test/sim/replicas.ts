@@ -5,6 +5,7 @@ import type { StoreImage } from "../../src/storage/memory/store.ts";
 import type { RowKey } from "../../src/storage/store.ts";
 import { CARRIED, Origins } from "./checkers/carried.ts";
 import type { Written } from "./checkers/disk-state.ts";
+import type { ExcuseKind, Excuses } from "./checkers/excuses.ts";
 import { keyId, type Seen, type Violations } from "./checkers/history.ts";
 import { Ledger } from "./checkers/ledger.ts";
 import type { SimCluster } from "./cluster.ts";
@@ -60,6 +61,7 @@ export class Replicas {
   readonly home: HomePlan | null;
   readonly homes: ReadonlyMap<string, HomePlan>;
   readonly moves: MovePlan | null;
+  readonly excuses: Excuses;
   readonly origins: Origins = new Origins();
   readonly #movedTo = new Map<string, string>();
   readonly #cluster: () => SimCluster;
@@ -74,6 +76,7 @@ export class Replicas {
     const nowMs = (): number => cluster().kernel.nowMs;
     const ofShard = { ...layout, leafBits: Math.min(layout.leafBits, SHARD_LEAF_BITS) };
     this.#cluster = cluster;
+    this.excuses = violations.excuses;
     this.home = home;
     this.moves = moves;
     this.homes = new Map([
@@ -157,9 +160,9 @@ export class Replicas {
     return null;
   }
 
-  /** Has any replica lost a write of this key? */
-  hasLost(key: RowKey): boolean {
-    return this.all.some(({ ledger }) => ledger.byKey.get(keyId(key))?.some(({ lost }) => lost));
+  /** The writes of a key in all replicas. */
+  writesOf(key: RowKey): Written[] {
+    return this.all.flatMap(({ ledger }) => ledger.byKey.get(keyId(key)) ?? []);
   }
 
   isInside(node: string): boolean {
@@ -176,13 +179,21 @@ export class Replicas {
     return this.homes.get(home)?.outside === "refuse" ? names.filter((name) => this.isInside(name)) : names;
   }
 
-  /** Was each write with this reason on disks only that have lost it since? A write is also lost with an entry that has
-   *  carried its record later. */
-  isLost(tag: string): boolean {
-    const writes = this.all.flatMap(({ ledger }) => ledger.byTag.get(tag) ?? []);
-    const carried = this.all.flatMap(({ ledger }) => ledger.byTag.get(CARRIED) ?? []).filter(({ lost }) => lost);
-    const isLost = ({ lost, key, atMs }: Written): boolean =>
-      lost || carried.some((later) => later.atMs > atMs && keyId(later.key) === keyId(key));
-    return writes.length > 0 && writes.every(isLost);
+  /** The write itself if it is lost, or else a lost entry that has carried its record later. */
+  lossOf(write: Written): Written | undefined {
+    if (write.lost) return write;
+    const carried = this.all.flatMap(({ ledger }) => ledger.byTag.get(CARRIED) ?? []);
+    return carried.find(({ lost, atMs, key }) => lost && atMs > write.atMs && keyId(key) === keyId(write.key));
+  }
+
+  /** The lost write that explains why the request with this reason is missing. Undefined unless all its writes are lost. */
+  lossOfRequest(tag: string): Written | undefined {
+    const losses = this.all.flatMap(({ ledger }) => ledger.byTag.get(tag) ?? []).map((write) => this.lossOf(write));
+    return losses.includes(undefined) ? undefined : losses[0];
+  }
+
+  /** Records an excuse and returns true, if all writes of the request with this reason are lost. */
+  excuseRequest(kind: ExcuseKind, tag: string): boolean {
+    return this.excuses.forLost(kind, this.lossOfRequest(tag));
   }
 }

@@ -51,7 +51,7 @@ export class Selling implements Customer {
     const { cluster, nodes } = this.#asker;
     const ledger = this.#asker.ledgerOf(TICKETS);
     const id = `${PROMISED}/${TICKETS}`;
-    const left = keptSum(id, this.#sent, nodes[0] ?? "", ledger);
+    const left = keptSum(id, this.#sent, nodes[0] ?? "", ledger, violations.excuses);
     if (left < 0) violations.add("nothing is oversold", `${-left} tickets more were sold than there were`);
     const read = async (node: string): Promise<ShownRecord> => {
       const value = await cluster.getJsonIfAny(node, recordPath(TICKETS));

@@ -203,11 +203,7 @@ class Run {
     this.#operator?.start(trouble, untilMs);
     if (this.#plan.moves?.hasTables ?? true) void this.#tables.declare(this.#plan.busyMs / 2);
     let busy = this.#plan.clients.length + 1;
-    // Of two nodes that took a request on both sides of a cut, one takes it back: not where its disk forgot that.
-    const forgets = (["rollback", "emptied", "emptied-shard", "old-directory", "damage"] as const).some((fault) =>
-      this.#plan.faults.has(fault),
-    );
-    void this.#tally.run(forgets ? 0 : untilMs).then(() => busy--);
+    void this.#tally.run(untilMs).then(() => busy--);
     for (const client of this.#clients(rng, token)) void client.run(untilMs).then(() => busy--);
     while (busy > 0) {
       await kernel.sleep(this.#plan.observeEveryMs);
@@ -354,8 +350,10 @@ class Run {
     const { historyMs, faults } = this.#plan;
     // What came while a clock was ahead is kept until that time has come.
     if (faults.has("wrong-clock")) return;
-    if (historyMs > 60_000 || [...ledger.written.values()].some(({ lost }) => lost)) return;
+    if (historyMs > 60_000) return;
     const records = (): number[] => replica.nodes.map((name) => ledger.disk(name).log.size);
+    const lost = [...ledger.written.values()].find((write) => write.lost);
+    if (records().some((count) => count > 0) && this.#violations.excuses.forLost("log-not-cut", lost)) return;
     try {
       await this.#cluster.until(
         () => records().every((count) => count === 0),

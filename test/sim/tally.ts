@@ -1,7 +1,10 @@
 import type { Rng } from "../../src/core/kernel/rng.ts";
-import type { KeyId, Violations } from "./checkers/history.ts";
-import { keyId } from "./checkers/history.ts";
+import type { Written } from "./checkers/disk-state.ts";
+import type { FinalNode } from "./checkers/final.ts";
+import { keyId, type Violations } from "./checkers/history.ts";
+import { allowedCount } from "./checkers/retries.ts";
 import type { SimCluster } from "./cluster.ts";
+import type { Replicas } from "./replicas.ts";
 import { BUCKET, pick } from "./workload.ts";
 
 export const TALLY = { bucket: BUCKET, key: "tally" };
@@ -58,19 +61,25 @@ export class Tally {
     }
   }
 
-  /** Each name counts once; what was lost with a disk may be missing. */
-  check(
-    nodes: readonly { name: string; explained: ReadonlyMap<KeyId, { shown: unknown }> }[],
-    isAnyLost: boolean,
-    to: Violations,
-  ): void {
-    const id = keyId(TALLY);
+  /** Each request is applied once, unless its own writes are lost. */
+  check(nodes: readonly FinalNode[], replicas: Replicas, violations: Violations): void {
+    const writes = replicas.writesOf(TALLY);
+    const isCarried = (write: Written): boolean => replicas.origins.isCarried(write);
     for (const { name, explained } of nodes) {
-      const counted = Number(explained.get(id)?.shown ?? 0);
-      if (counted > this.#names || (counted < this.#names && !isAnyLost))
-        to.add(
+      const { shown, vector = {} } = explained.get(keyId(TALLY)) ?? {};
+      const counted = Number(shown ?? 0);
+      const history = {
+        requests: this.#names,
+        writes: writes.filter((write) => !isCarried(write)),
+        wasCarried: writes.some(isCarried),
+        isKept: ({ entry }: Written): boolean => (vector[entry.actor] ?? 0) >= entry.first,
+        lossOf: (write: Written): Written | undefined => replicas.lossOf(write),
+      };
+      const { least, most } = allowedCount(history, counted, violations.excuses);
+      if (counted < least || counted > most)
+        violations.add(
           "counts once",
-          `${name} counted ${counted} of ${this.#names} requests that were repeated until answered`,
+          `${name} counted ${counted} of ${this.#names} requests that were repeated until answered; lost writes allow ${least} to ${most}`,
         );
     }
   }

@@ -5,7 +5,7 @@ import type { Violations } from "./checkers/history.ts";
 import type { Ledger } from "./checkers/ledger.ts";
 import type { NamedRequest } from "./checkers/named.ts";
 import { checkNamed } from "./checkers/named-records.ts";
-import { type Part, sumOfTorn } from "./checkers/torn.ts";
+import { type Part, tornAt } from "./checkers/torn.ts";
 import { type Customer, PROMISED, recordPath } from "./customer.ts";
 import { pick } from "./workload.ts";
 
@@ -65,9 +65,11 @@ export class Transfers implements Customer {
   /** Is this what a node may show now? */
   #isWhole(node: string, values: readonly number[]): boolean {
     const sum = sumOf(values);
+    if (sum === 0) return true;
     const batches = this.#transfers.map(({ moves }) => moves);
     const holders = this.#asker.isInHome ? this.#ledger.disks.ever : [node];
-    return sum === 0 || holders.some((holder) => sum === sumOfTorn(batches, holder, this.#ledger));
+    const torn = holders.map((holder) => tornAt(batches, holder, this.#ledger)).find((one) => one.sum === sum);
+    return torn?.lost.every((write) => this.#asker.replicas.excuses.forLost("batch-torn", write)) ?? false;
   }
 
   async #look(rng: Rng, untilMs: number): Promise<void> {

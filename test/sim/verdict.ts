@@ -86,9 +86,9 @@ export class Verdict {
     if (this.#moved) this.#moved.checkValues(finals, keys, this.#o.history);
     else checkValues(finals, history, ledger, violations);
     checkDocuments(finals, { reads: [], writes: history.writes.filter(({ key }) => isHere(key)) }, ledger, violations);
-    checkSums(finals, { reads: [], writes }, (tag) => replicas.isLost(tag), violations);
+    checkSums(finals, { reads: [], writes }, (tag) => replicas.excuseRequest("request-missing", tag), violations);
     if (!replica.isShard) await tables.check(finals, withinMs, violations);
-    if (isHere(TALLY)) tally.check(finals, replicas.hasLost(TALLY), violations);
+    if (isHere(TALLY)) tally.check(finals, replicas, violations);
     for (const key of keys) {
       const reads = await Promise.all(replica.nodes.flatMap((name) => replica.at(name)?.read(key) ?? []));
       const rows = reads.map(({ row }) => row);

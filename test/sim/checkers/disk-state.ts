@@ -74,9 +74,10 @@ export interface DiskState {
   /** peer and partition → the vector that it was last said to have. */
   readonly acks: Map<string, Uint8Array>;
   isCommitting: boolean;
-  /** How often it was put back or emptied, and when last. */
+  /** How often it was put back or emptied, and when last and first. */
   setbacks: number;
   setbackMs: number;
+  firstSetbackMs: number;
   /** When a copy of the disk brought back a write that an older copy had taken away. */
   readonly regainedMs: Map<Written, number>;
   readonly states: Map<KeyId, RowState[]>;
@@ -103,6 +104,7 @@ export function newDisk(): DiskState {
     isCommitting: false,
     setbacks: 0,
     setbackMs: Number.NEGATIVE_INFINITY,
+    firstSetbackMs: Number.POSITIVE_INFINITY,
     regainedMs: new Map(),
     states: new Map(),
   };

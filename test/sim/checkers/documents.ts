@@ -61,7 +61,7 @@ export function checkDocuments(
 /** An edit that was acknowledged and made no entry must be in others': it was sent before. */
 function checkAcknowledged(id: KeyId, history: History, ledger: Ledger, violations: Violations): void {
   const writes = ledger.byKey.get(id) ?? [];
-  if (writes.some(({ lost }) => lost)) return;
+  const lost = writes.find((write) => write.lost);
   const isUnwritten = (attempt: WriteAttempt): boolean =>
     attempt.outcome === "acknowledged" && keyId(attempt.key) === id && !ledger.byTag.has(attempt.tag);
   const unwritten = history.writes.filter(isUnwritten);
@@ -69,7 +69,7 @@ function checkAcknowledged(id: KeyId, history: History, ledger: Ledger, violatio
   const all = Y.snapshot(docOf(writes.flatMap(bytesOf)));
   for (const attempt of unwritten) {
     const sent = updateOf(attempt);
-    if (sent && !Y.snapshotContainsUpdate(all, sent))
+    if (sent && !Y.snapshotContainsUpdate(all, sent) && !violations.excuses.forLost("document-edit-missing", lost))
       violations.add("acknowledged is durable", `${attempt.tag}: what it typed in ${id} is in no log`);
   }
 }

@@ -7,7 +7,43 @@ import type { Written } from "./disk-state.ts";
 //   excuse      r=quorum is missing minute.3, and the ledger shows that the only disks with minute.3 were emptied
 
 /** The kinds of excuses. Each is the result that a checker has accepted. */
-export type ExcuseKind = "write-gone";
+export type ExcuseKind =
+  // No node has the write in the end.
+  | "write-gone"
+  // A counter or a set is missing a confirmed request.
+  | "request-missing"
+  // A move carried the amount of a request, its receipt was lost, and its retry was applied too.
+  | "retry-applied-twice"
+  | "device-edit-missing"
+  | "device-edit-shown-twice"
+  | "device-edit-refused-and-applied"
+  | "device-value-gone"
+  | "device-value-back"
+  | "device-edit-not-refused"
+  | "team-member-unknown"
+  | "session-read-misses"
+  | "quorum-read-misses"
+  | "bounded-read-misses"
+  // The amount of a lost write lives on in a later state of its share.
+  | "share-carries-lost-write"
+  // What was moved to or from a lost share stays moved.
+  | "share-lost"
+  | "batch-torn"
+  | "expiry-not-extended"
+  | "document-edit-missing"
+  | "backup-differs"
+  | "move-differs"
+  | "moved-record-unchecked"
+  | "log-not-cut";
+
+/** Results that the manual allows although the write is still on the disk in question. */
+export type LimitKind =
+  // A holder that had confirmed the write was given up.
+  | "quorum-read-without-holder"
+  // The node that accepted the write is not an owner.
+  | "bounded-read-without-writer"
+  // The node runs on an older disk, which doesn't know of a move.
+  | "move-forgotten";
 
 /** What an excuse needs to know of a write. */
 export type Loss = Pick<Written, "name" | "lost" | "lostAt">;
@@ -17,7 +53,7 @@ export type ExcuseCounts = Readonly<Record<string, number>>;
 
 /** The excuses of one run. A write counts once for each kind, however many nodes and reads show its loss. */
 export class Excuses {
-  readonly #writes = new Map<ExcuseKind, Set<Loss>>();
+  readonly #writes = new Map<ExcuseKind | LimitKind, Set<Loss>>();
 
   /** Records an excuse and returns true, if there was a moment at which no disk had this write. */
   forLost(kind: ExcuseKind, write: Loss | undefined): boolean {
@@ -29,7 +65,12 @@ export class Excuses {
     return (write.lostAt.get(node) ?? Number.POSITIVE_INFINITY) <= byMs && this.#record(kind, write);
   }
 
-  #record(kind: ExcuseKind, write: Loss): true {
+  /** Records an excuse that the caller has established for this write, and returns true. */
+  forLimit(kind: LimitKind, write: Loss): true {
+    return this.#record(kind, write);
+  }
+
+  #record(kind: ExcuseKind | LimitKind, write: Loss): true {
     this.#writes.set(kind, (this.#writes.get(kind) ?? new Set<Loss>()).add(write));
     return true;
   }
@@ -49,7 +90,7 @@ export function addExcuses(a: ExcuseCounts, b: ExcuseCounts): ExcuseCounts {
   return Object.fromEntries(kinds.map((kind) => [kind, (a[kind] ?? 0) + (b[kind] ?? 0)]));
 }
 
-/** For example `3 excuses (torn-batch 1, write-gone 2)`. */
+/** For example `3 excuses (batch-torn 1, write-gone 2)`. */
 export function excusesText(counts: ExcuseCounts): string {
   const total = Object.values(counts).reduce((sum, count) => sum + count, 0);
   const kinds = Object.entries(counts).map(([kind, count]) => `${kind} ${count}`);

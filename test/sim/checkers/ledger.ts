@@ -124,6 +124,7 @@ export class Ledger implements DiskObserver {
     const disk = this.disk(node);
     disk.setbacks += 1;
     disk.setbackMs = this.#nowMs();
+    disk.firstSetbackMs = Math.min(disk.firstSetbackMs, disk.setbackMs);
     const lacked = [...this.written.values()].filter((write) => !isCovered(disk.vectors, write));
     this.disks.losing(() => {
       disk.vectors = vectorsOf(after, "vector");

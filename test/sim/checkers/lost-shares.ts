@@ -1,4 +1,4 @@
-import type { Cell, Dot, DotKey } from "../../../crdt/index.ts";
+import type { Cell, DotKey } from "../../../crdt/index.ts";
 import { dotKey } from "../../../crdt/index.ts";
 import type { Written } from "./disk-state.ts";
 
@@ -7,16 +7,23 @@ type Share = Extract<Cell["content"], { readonly kind: "share" }>;
 /** By how much a counter with bounds differs from its requests because whole shares are lost: no disk has any state of them since disks
  *  were emptied. What others gave to them is gone with them; what others had of them is still there. Customers delete no such counter.
  *  @param written all writes to the counter @param kept those that disks still have */
-export function lostWithShares(
-  written: Iterable<Pick<Written, "cells" | "lost">>,
+export function lostWithShares<T extends Pick<Written, "cells" | "lost">>(
+  written: Iterable<T>,
   kept: Iterable<Pick<Written, "cells">>,
+  onUsed: (lastOfShare: T) => void = () => {},
 ): number {
-  const lost = latestOf([...written].filter((write) => write.lost));
+  const lastLost = new Map<DotKey | null, T>();
+  for (const write of written)
+    if (write.lost) for (const cell of write.cells.values()) lastLost.set(shareNameOf(cell), write);
   const here = latestOf(kept);
-  const isLost = (name: Dot): boolean => lost.has(dotKey(name)) && !here.has(dotKey(name));
   let sum = 0n;
   for (const { moves } of here.values())
-    for (const { with: other, gave, got } of moves) if (isLost(other)) sum += got.down - gave.down;
+    for (const { with: other, gave, got } of moves) {
+      const write = lastLost.get(dotKey(other));
+      if (!write || here.has(dotKey(other)) || got.down === gave.down) continue;
+      sum += got.down - gave.down;
+      onUsed(write);
+    }
   return Number(sum);
 }
 

@@ -52,9 +52,10 @@ export class Moved {
     return placed.sort((a, b) => a.stay - b.stay);
   }
 
-  /** Such a node may have forgotten a move. */
-  #wentBack(node: string): boolean {
-    return this.#replicas.everywhere.ledger.disk(node).setbacks > 0;
+  /** A node whose disk had gone back by then may have forgotten a move. */
+  #mayHaveForgotten(node: string, atMs: number, write: Written): boolean {
+    const { firstSetbackMs } = this.#replicas.everywhere.ledger.disk(node);
+    return firstSetbackMs <= atMs && this.#violations.excuses.forLimit("move-forgotten", write);
   }
 
   /** Nobody writes in a home that the bucket has left, and no session that has seen a write in the new home reads in the old one. */
@@ -62,13 +63,13 @@ export class Moved {
     for (const key of this.#replicas.keysOf(BUCKET)) {
       const writes = this.#writesOf(key);
       for (const { write, replica, isStray } of writes)
-        if (isStray && !this.#wentBack(write.node))
+        if (isStray && !this.#mayHaveForgotten(write.node, write.atMs, write))
           this.#violations.add(
             "old homes take no writes",
             `${write.name} of ${keyId(key)} is in ${replica.shard.name}`,
           );
       for (const { client, level, session, reply } of reads) {
-        if (level !== "session" || keyId(reply.key) !== keyId(key) || this.#wentBack(reply.node)) continue;
+        if (level !== "session" || keyId(reply.key) !== keyId(key)) continue;
         const answering = this.#replicas.answering(reply);
         const [home, stay] = [answering?.shard.home, this.#stayOf(answering, reply)];
         const isSeen = ({ write: { partition, entry }, replica: { shard } }: Placed): boolean =>
@@ -76,7 +77,7 @@ export class Moved {
             ?.find((seen) => seen.partition === shard.number * SHARD_PARTITIONS + partition)
             ?.vector.covers({ actor: entry.actor, seq: entry.first }) ?? false;
         const later = writes.find((one) => stay >= 0 && one.stay > stay && !one.isStray && isSeen(one));
-        if (later) {
+        if (later && !this.#mayHaveForgotten(reply.node, reply.doneMs, later.write)) {
           const what = `${client} at ${reply.node}, ${reply.doneMs} ms, ${keyId(key)}`;
           this.#violations.add("session", `${what}: ${later.write.name} was seen in the new home, and ${home} answers`);
         }
@@ -88,13 +89,29 @@ export class Moved {
   checkValues(nodes: readonly FinalNode[], keys: readonly RowKey[], { writes }: History): void {
     const attempts = new Map(writes.map((attempt) => [attempt.tag, attempt]));
     for (const key of keys) {
-      const lines = this.#replicas.hasLost(key) ? null : this.#twinOf(this.#writesOf(key), attempts);
+      if (this.#violations.excuses.forLost("moved-record-unchecked", this.#lossInMove(key))) continue;
+      const vector = nodes[0]?.explained.get(keyId(key))?.vector ?? {};
+      const isKept = ({ lost, entry }: Written): boolean => !lost || (vector[entry.actor] ?? 0) >= entry.first;
+      const lines = this.#twinOf(this.#writesOf(key), attempts, isKept);
       if (lines !== null) checkShown(keyId(key), lines, nodes, this.#violations);
     }
   }
 
+  /** A lost write of this key that a move may have carried, or has written. Nobody can tell whether its values live on. */
+  #lossInMove(key: RowKey): Written | undefined {
+    const writes = this.#replicas.writesOf(key);
+    const carriedMs = writes.filter((write) => this.#replicas.origins.isCarried(write)).map(({ atMs }) => atMs);
+    const lastMs = Math.max(this.#stays.at(-1)?.sinceMs ?? 0, ...carriedMs);
+    const { ledger } = this.#replicas.of(key);
+    return writes.find((write) => write.lost && (write.atMs <= lastMs || ledger.written.get(write.name) !== write));
+  }
+
   /** What the twin shows; null if it can't tell. */
-  #twinOf(writes: readonly Placed[], attempts: ReadonlyMap<string, WriteAttempt>): string | null {
+  #twinOf(
+    writes: readonly Placed[],
+    attempts: ReadonlyMap<string, WriteAttempt>,
+    isKept: (write: Written) => boolean,
+  ): string | null {
     const twin = new NaiveTwin();
     const ids = new Map(writes.map(({ write }, id) => [write, id]));
     const exact = exactAmong(ids.keys());
@@ -118,7 +135,7 @@ export class Moved {
       };
       twin.record({ id, actor, key: "", ops: attempt.ops, here, saw, featureLevel: levelOf(write), ...removal });
     }
-    return twin.show("", new Set(ids.values()));
+    return twin.show("", new Set([...ids].flatMap(([write, id]) => (isKept(write) ? [id] : []))));
   }
 
   /** The stay during which this replica's home gave an answer; -1 if the bucket had not lived there. */

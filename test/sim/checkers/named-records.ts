@@ -1,6 +1,7 @@
 import { dotKey } from "../../../crdt/index.ts";
 import type { DiskState, Written } from "./disk-state.ts";
 import { isCovered } from "./disk-state.ts";
+import type { Excuses } from "./excuses.ts";
 import type { KeyId, Violations } from "./history.ts";
 import type { Ledger } from "./ledger.ts";
 import { carriedByShares, lostWithShares } from "./lost-shares.ts";
@@ -37,7 +38,7 @@ export function checkNamed(
   if (shown.length === 0) return;
   const node = shown[0]?.node ?? "";
   const kept = keptOf(copies, node, ledger);
-  const sum = sumOf(id, taken, node, ledger);
+  const sum = sumOf(id, taken, node, ledger, violations.excuses);
   for (const record of shown) {
     const problem = differenceOf(twin, kept, sum, record.values);
     if (problem !== null) violations.add("one request, one value", `${id} at ${record.node}: ${problem}`);
@@ -97,17 +98,26 @@ function keptOf(copies: Taken["copies"], node: string, ledger: Ledger): Copy[] {
 }
 
 /** What a counter must be in the end, by its requests and what was lost. */
-export function keptSum(id: KeyId, sent: readonly SentRequest[], node: string, ledger: Ledger): number {
-  return sumOf(id, takenOf(id, sent, ledger), node, ledger);
+export function keptSum(
+  id: KeyId,
+  sent: readonly SentRequest[],
+  node: string,
+  ledger: Ledger,
+  excuses: Excuses,
+): number {
+  return sumOf(id, takenOf(id, sent, ledger), node, ledger, excuses);
 }
 
-function sumOf(id: KeyId, { twin, copies }: Taken, node: string, ledger: Ledger): number {
+function sumOf(id: KeyId, { twin, copies }: Taken, node: string, ledger: Ledger, excuses: Excuses): number {
   const { vectors } = diskBehind(node, ledger);
   const written = ledger.byKey.get(id) ?? [];
   const kept = written.filter((write) => isCovered(vectors, write));
-  const carried = carriedByShares(written, kept).flatMap((write) => copies.get(write) ?? []);
+  const carried = carriedByShares(written, kept)
+    .filter((write) => copies.has(write) && excuses.forLost("share-carries-lost-write", write))
+    .flatMap((write) => copies.get(write) ?? []);
   const carriedSum = carried.reduce((sum, copy) => sum + twin.sum([copy]), 0);
-  return twin.sum(keptOf(copies, node, ledger)) + carriedSum + lostWithShares(written, kept);
+  const movedSum = lostWithShares(written, kept, (write) => excuses.forLost("share-lost", write));
+  return twin.sum(keptOf(copies, node, ledger)) + carriedSum + movedSum;
 }
 
 /** What was acknowledged, and had something to write, is in some log. */

@@ -1,6 +1,6 @@
 import { expect, it } from "vitest";
 import { makeActorId, parseNodeId } from "../../../src/core/kernel/ids.ts";
-import { sumOfTorn } from "./torn.ts";
+import { tornAt } from "./torn.ts";
 
 const [eu, us] = ["eu", "us"].map((name) => makeActorId(parseNodeId(name), 1_000, 7)) as [never, never];
 /** @param ever nodes that had it once */
@@ -16,7 +16,7 @@ const MOVE = [
 /** What is left of one batch at a node that has those writes which are `here`. */
 function left(writes: readonly (ReturnType<typeof write> & { readonly here: boolean })[]): number {
   const applied = new Set(writes.filter(({ here }) => here));
-  return sumOfTorn([MOVE], "ap", { byTag: new Map([["move", writes]]), disk: () => ({ applied }) });
+  return tornAt([MOVE], "ap", { byTag: new Map([["move", writes]]), disk: () => ({ applied }) }).sum;
 }
 
 it("a batch may lack a part only where no disk has that any more", () => {

@@ -9,26 +9,35 @@ export interface Part {
 
 type Write = Pick<Written, "key" | "lost" | "everAt"> & { readonly entry: Pick<Written["entry"], "actor"> };
 
-interface Disks {
-  readonly byTag: ReadonlyMap<string, readonly Write[]>;
-  disk(node: string): { readonly applied: ReadonlySet<Write> };
+interface Disks<T extends Write> {
+  readonly byTag: ReadonlyMap<string, readonly T[]>;
+  disk(node: string): { readonly applied: ReadonlySet<T> };
 }
 
-/** A batch is whole at each node, unless every disk that had one of its parts was lost: what is left of it then. Returns what such
- *  batches add to all counters together at a node. */
-export function sumOfTorn(batches: readonly (readonly Part[])[], node: string, disks: Disks): number {
+export interface Torn<T> {
+  /** What the remaining parts add to all counters together. */
+  readonly sum: number;
+  /** The lost writes of the missing parts. */
+  readonly lost: readonly T[];
+}
+
+/** A batch is whole at each node, unless every disk that had one of its parts was lost. Returns what is left of such batches at a node. */
+export function tornAt<T extends Write>(batches: readonly (readonly Part[])[], node: string, disks: Disks<T>): Torn<T> {
   const { applied } = disks.disk(node);
-  return batches.reduce((sum, parts) => sum + leftOf(parts, applied, disks), 0);
+  const torn = batches.map((parts) => leftOf(parts, applied, disks));
+  return { sum: torn.reduce((all, { sum }) => all + sum, 0), lost: torn.flatMap(({ lost }) => lost) };
 }
 
-function leftOf(parts: readonly Part[], applied: ReadonlySet<Write>, { byTag }: Disks): number {
-  const writesOf = ({ name, key }: Part): Write[] => (byTag.get(name) ?? []).filter((write) => write.key.key === key);
-  const isHere = (write: Write): boolean => applied.has(write);
+function leftOf<T extends Write>(parts: readonly Part[], applied: ReadonlySet<T>, { byTag }: Disks<T>): Torn<T> {
+  const writesOf = ({ name, key }: Part): T[] => (byTag.get(name) ?? []).filter((write) => write.key.key === key);
+  const isHere = (write: T): boolean => applied.has(write);
   const here = parts.flatMap(writesOf).filter(isHere);
   // A batch that was taken at two nodes was written twice: what is here must lack what was written with it. Where both were lost with
   // the disk of their node, and one came back from what another node had held, the other must have come back with it.
-  const isLost = (write: Write): boolean =>
+  const isLost = (write: T): boolean =>
     write.lost && here.some(({ entry, lost }) => entry.actor === write.entry.actor && (!lost || write.everAt.size > 1));
-  const isTorn = parts.every((part) => writesOf(part).some((write) => isHere(write) || isLost(write)));
-  return isTorn ? parts.reduce((sum, part) => sum + (writesOf(part).some(isHere) ? part.by : 0), 0) : 0;
+  const missing = parts.filter((part) => !writesOf(part).some(isHere));
+  const lost = missing.flatMap((part) => writesOf(part).find(isLost) ?? []);
+  if (lost.length < missing.length) return { sum: 0, lost: [] };
+  return { sum: parts.reduce((sum, part) => sum + (missing.includes(part) ? 0 : part.by), 0), lost };
 }
