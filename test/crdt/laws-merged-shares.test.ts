@@ -45,14 +45,18 @@ describe("a counter with bounds whose nodes merge their shares", () => {
     `is never oversold, loses nothing and shrinks, while nodes %s (${nameSeeds(SEEDS)})`,
     { timeout: 900_000 },
     async (_, mayRollBack) => {
-      let merged = 0;
+      let [merged, rollbacks, shortened] = [0, 0, 0];
       await forEachSeed(SEEDS, (seed) => {
         const shop = new MergingShop(seededRng(seed));
         for (let step = 0; step < STEPS; step++) shop.step(mayRollBack);
         shop.finish();
-        if (REGRESSION_SEEDS.includes(seed)) merged += shop.merged;
+        if (!REGRESSION_SEEDS.includes(seed)) return;
+        merged += shop.merged;
+        rollbacks += shop.rollbacks.all;
+        shortened += shop.rollbacks.shortened;
       });
       expect(merged).toBeGreaterThan(2 * REGRESSION_SEEDS.length);
+      expect(shortened, "the model leaves out few rollbacks").toBeLessThanOrEqual(rollbacks / 20);
     },
   );
 });

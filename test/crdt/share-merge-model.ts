@@ -186,6 +186,8 @@ export class MergingShop {
   #away: NodeId | null = null;
   /** What was delivered minus what was sold, with each request counted once. */
   stock = FIRST;
+  /** All rollbacks, and those that were shortened to keep a duplicate. */
+  readonly rollbacks = { all: 0, shortened: 0 };
 
   constructor(rng: Rng) {
     this.#rng = rng;
@@ -324,7 +326,10 @@ export class MergingShop {
     const lastOnlyHere = log.findLastIndex((entry) => !others.some(({ disk }) => includes(disk.state.vector, entry)));
     const disk = new Disk();
     disk.since = since;
-    const kept = Math.max(1, lastOnlyHere + 1, revokedAt.get(run.node) ?? 0, log.length - this.#rng.below(30));
+    const drawn = Math.max(1, lastOnlyHere + 1, log.length - this.#rng.below(30));
+    const kept = Math.max(drawn, revokedAt.get(run.node) ?? 0);
+    this.rollbacks.all += 1;
+    if (kept > drawn) this.rollbacks.shortened += 1;
     for (const entry of log.slice(0, kept)) disk.apply(entry);
     for (const other of others) {
       other.levelled.delete(run.node);

@@ -1,7 +1,6 @@
 import { PROFILES } from "../../gossip/index.ts";
 // Loaded before virtual time begins: nodes load it when they first need it.
 import "../../src/replica/documents/yjs.ts";
-import type { ControlPlane } from "../../src/cluster/control-plane/control-plane.ts";
 import { seededRng } from "../../src/core/kernel/rng.ts";
 import { Tokens } from "../../src/db/tokens/tokens.ts";
 import { BACKUPS } from "./backups.ts";
@@ -16,7 +15,7 @@ import { Customers } from "./customers.ts";
 import { acceptLosses } from "./emptied.ts";
 import { Trouble } from "./faults.ts";
 import { HomeWatch, haveTheirCopies } from "./home-watch.ts";
-import { founded, newestState, setHome, whyNotSettled } from "./homes.ts";
+import { founded, newestState, setHome } from "./homes.ts";
 import { SEGMENT_MS_MAX } from "./links.ts";
 import { recoverIfNeeded } from "./lost-quorum.ts";
 import { CALM_RAFT, SUCCESSOR } from "./move-plan.ts";
@@ -26,6 +25,7 @@ import { type Age, age } from "./past-runs.ts";
 import type { Plan, PlanOptions } from "./plan.ts";
 import { drawPlan } from "./plan.ts";
 import { Replicas, type SimReplica } from "./replicas.ts";
+import { type RestOptions, untilAtRest } from "./rest.ts";
 import { RunTables } from "./run-tables.ts";
 import { SessionLines } from "./session-lines.ts";
 import { commandOf } from "./shrink.ts";
@@ -283,60 +283,43 @@ class Run {
     try {
       await this.#operator?.end(3 * this.#settleMs());
       await this.#customers.quiet();
-      await this.#cluster.converged(this.#settleMs(), this.#replicas.everywhere.ledger.orphans());
-      // One that was emptied has its copy by now, and finds that out once it has heard from all others.
-      const isReady = (name: string): boolean => {
-        const { readiness } = this.#cluster.replica(name);
-        return readiness.peers().every(({ isUp }) => isUp) && readiness.check().ready;
-      };
-      await this.#cluster.until(() => names.every(isReady), this.#settleMs(), "all nodes answer for data");
+      await this.#rest({ isDataOnly: true });
       if (this.#plan.home) await recoverIfNeeded(this.#cluster);
-      await this.#homeSettled();
+      await this.#rest();
     } catch (error) {
       this.#violations.add("convergence", error instanceof Error ? error.message : String(error));
       return;
     }
     for (const replica of this.#replicas.living) await this.#checkLogs(replica);
-    await kernel.sleep(this.#plan.moves ? 200 : 1_000);
     // An idle SQL table checks only every five seconds whether its node's clock was set back.
-    if (this.#plan.faults.has("wrong-clock")) await kernel.sleep(5_000);
+    await this.#rest({
+      timersMs: (this.#plan.moves ? 200 : 1_000) + (this.#plan.faults.has("wrong-clock") ? 5_000 : 0),
+    });
     this.#observe();
-    // Last: what was asked of the control plane may be agreed long after its client gave up.
-    await this.#oneConfiguration();
-    await this.#homeSettled();
     for (const replica of this.#replicas.living) await this.#verdict.checkFinals(replica, this.#settleMs());
     await this.#customers.check(this.#violations);
     this.#verdict.checkJournals();
     await this.#watch?.searchFiles(this.#cluster);
   }
 
-  async #homeSettled(): Promise<void> {
-    if (!this.#plan.home) return;
-    await this.#operator?.end(3 * this.#settleMs());
-    const whyNot = (): string | null => {
-      if (!haveTheirCopies(this.#cluster)) return "copies are not as asked";
-      if (!this.#plan.moves) return whyNotSettled(this.#cluster);
-      const orphans = this.#replicas.everywhere.ledger.orphans();
-      const why = this.#replicas.whyStrays(BUCKET) ?? whyNotSettled(this.#cluster);
-      return why ?? this.#cluster.whyNotConverged(this.#cluster.names, orphans);
-    };
-    await this.#cluster
-      .until(() => whyNot() === null, 3 * this.#settleMs(), "the home is settled")
-      .catch((error: Error) => {
+  async #rest(options: RestOptions = {}): Promise<void> {
+    const isOfHome = this.#plan.home !== null && !options.isDataOnly;
+    const withinMs = (isOfHome ? 3 : 2) * this.#settleMs();
+    if (isOfHome) await this.#operator?.end(withinMs);
+    const mayHold = (): number => this.#replicas.everywhere.ledger.orphans();
+    await untilAtRest(this.#cluster, { withinMs, mayHold, also: () => this.#whyNotAtHome(), ...options }).catch(
+      (error: Error) => {
+        if (!isOfHome) throw error;
         const holders = JSON.stringify([...newestState(this.#cluster).homes.values()].map(({ holders }) => holders));
-        throw new Error(`${error.message}: ${whyNot()}; ${holders}`);
-      });
+        throw new Error(`${error.message}; ${holders}`);
+      },
+    );
   }
 
-  /** What a conflict shows is for its policy to say. Without a majority for good nobody can tell the others. */
-  async #oneConfiguration(): Promise<void> {
-    const planes = (): ControlPlane[] =>
-      [...this.#cluster.members.values()].flatMap(({ running }) => running?.plane ?? []);
-    const isOne = (): boolean => new Set(planes().map(({ state }) => state?.version)).size <= 1;
-    const isLed = (): boolean => planes().some((plane) => plane.status().leader !== null);
-    await this.#cluster.until(isOne, this.#settleMs(), "all nodes have one configuration").catch((error) => {
-      if (isLed()) throw error;
-    });
+  #whyNotAtHome(): string | null {
+    if (!this.#plan.home) return null;
+    if (!haveTheirCopies(this.#cluster)) return "copies are not as asked";
+    return this.#plan.moves && this.#replicas.whyStrays(BUCKET);
   }
 
   #settleMs(): number {

@@ -2,7 +2,8 @@ import { assert } from "../../../src/core/kernel/assert.ts";
 import { type Rng, seededRng } from "../../../src/core/kernel/rng.ts";
 import { clientAt } from "../../cluster/placement/records-kit.ts";
 import type { SimCluster } from "../../sim/cluster.ts";
-import { nodesIn, setHome, settled } from "../../sim/homes.ts";
+import { nodesIn, setHome } from "../../sim/homes.ts";
+import { untilAtRest } from "../../sim/rest.ts";
 import { pick } from "../../sim/workload.ts";
 import { connect, withRedis } from "./cluster.ts";
 import type { Value } from "./resp.ts";
@@ -59,10 +60,8 @@ class Life {
     for (const name of c.names) this.#fill(name, false);
     await Promise.all(this.#open);
     await c.startAll();
-    await c.converged(120_000);
-    await settled(c);
     // A node outside the home may still be waiting to dial its holders again.
-    await c.kernel.sleep(8_000);
+    await untilAtRest(c, { timersMs: 8_000 });
     await this.#judge();
     const outcomes = [...this.#increments, ...this.#transactions, ...this.#parts.map(({ added }) => added)];
     const replies = this.#contests.flatMap((contest) => [...contest.values()]);

@@ -4,6 +4,7 @@ import type { Step } from "../../../src/core/metadata/holder-commands.ts";
 import type { SimCluster } from "../../sim/cluster.ts";
 import { heldAt, newestState, nodesIn, proposeAt, sendJson, setHome } from "../../sim/homes.ts";
 import { setApart } from "../../sim/moves.ts";
+import { untilAtRest } from "../../sim/rest.ts";
 import { pick } from "../../sim/workload.ts";
 import { withPorts } from "../gateway/ports.ts";
 import { Client, content, md5, S3 } from "./client.ts";
@@ -128,14 +129,7 @@ class HomeLife extends Life {
     const { c } = this;
     this.#noteHome();
     await this.#mustHaveNoChunkElsewhere();
-    // The links of a node that holds no shard may still be down, when the data has converged.
-    const isLinked = (name: string): boolean =>
-      c
-        .replica(name)
-        .readiness.peers()
-        .every(({ isUp }) => isUp);
-    await c.until(() => c.names.every(isLinked), 60_000, "all links are up");
-    await c.kernel.sleep(500);
+    await untilAtRest(c, { timersMs: 500 });
     const listings = await Promise.all(this.clients.map((client) => client.versions(BUCKET)));
     assert(new Set(listings.map((one) => JSON.stringify(one))).size === 1, "the nodes list different versions");
     const shown = new Set<string>();

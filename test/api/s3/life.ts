@@ -2,6 +2,7 @@ import { assert } from "../../../src/core/kernel/assert.ts";
 import { type Rng, seededRng } from "../../../src/core/kernel/rng.ts";
 import { ignoreTransient } from "../../../src/replica/api.ts";
 import type { SimCluster } from "../../sim/cluster.ts";
+import { untilAtRest } from "../../sim/rest.ts";
 import { pick } from "../../sim/workload.ts";
 import { type Reply, withPorts } from "../gateway/ports.ts";
 import { Attachments } from "./attachments.ts";
@@ -130,6 +131,7 @@ export class Life {
     await Promise.all(this.#open.splice(0));
     await c.startAll();
     await settled(c);
+    await untilAtRest(c);
   }
 
   /** @param shown `KEY MD5` of each version */

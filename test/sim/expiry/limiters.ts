@@ -4,6 +4,7 @@ import type { Conversation } from "../../api/redis/resp.ts";
 import { startOne } from "../../cluster/control-plane/clusters.ts";
 import { type SimCluster, THREE_REGIONS } from "../cluster.ts";
 import { sendJson } from "../homes.ts";
+import { untilAtRest } from "../rest.ts";
 import { pick } from "../workload.ts";
 import { judgeLimiter, type Outage, type Step, type Timing } from "./limiter-history.ts";
 
@@ -146,8 +147,7 @@ export async function runLimiters(seed: number): Promise<LimiterCounts> {
     const traffic = new Traffic(c, rng);
     const clients = limiters.flatMap((limiter) => c.names.map((node) => traffic.client(node, limiter)));
     await Promise.all([traffic.faults(), ...clients]);
-    await c.converged();
-    await c.kernel.sleep(TIMING.windowMs + 2 * TIMING.slackMs);
+    await untilAtRest(c, { timersMs: TIMING.windowMs + 2 * TIMING.slackMs });
 
     for (const { key, steps } of limiters) {
       for (const node of c.names) {

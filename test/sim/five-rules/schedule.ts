@@ -7,6 +7,7 @@ import type { SimCluster } from "../cluster.ts";
 import { sendJson, setHome } from "../homes.ts";
 import { moved, movesEnded } from "../moves.ts";
 import { Phone } from "../phone.ts";
+import { untilAtRest } from "../rest.ts";
 import { put } from "../scenarios/kit.ts";
 import { restoredNode } from "../twins.ts";
 import {
@@ -218,6 +219,7 @@ class Schedule {
     this.#c.heal();
     this.#isCut = false;
     await this.#c.kernel.sleep(20_000);
+    await untilAtRest(this.#c);
     this.#join();
   }
 
@@ -270,6 +272,7 @@ class Schedule {
     }
     c.start(node);
     await c.kernel.sleep(losesDisk ? 60_000 : 15_000);
+    await untilAtRest(c);
   }
 
   async #relocate(step: "move" | "reshard"): Promise<void> {

@@ -5,6 +5,7 @@ import { isMet, levelName, levelOf } from "../../../src/replica/types/write-leve
 import { seedsFor } from "../../seed.ts";
 import { type DiskObserver, SimCluster } from "../cluster.ts";
 import type { ClientResponse } from "../http.ts";
+import { untilAtRest } from "../rest.ts";
 
 // Writes at levels of all kinds, each to a key of its own, while nodes are cut off, crash, and lose their disks for good:
 // two of five, which a majority bears. What each answer said is held against the disks at that moment.
@@ -13,7 +14,10 @@ import type { ClientResponse } from "../http.ts";
 const REGRESSION_SEEDS = [1];
 /** SIM_LEVELS_SEEDS=4 runs four fresh seeds. */
 const SEEDS = seedsFor("consistency levels", {
-  regression: REGRESSION_SEEDS,
+  regression: [
+    ...REGRESSION_SEEDS,
+    575_409, // the checker read the receipts before the nodes had noticed a lost disk
+  ],
   gate: 1,
   all: 1,
   campaign: process.env.SIM_LEVELS_SEEDS,
@@ -156,14 +160,7 @@ class Trial {
     const { cluster, disks } = this;
     cluster.heal();
     const left = cluster.names.filter((name) => !disks.lostAtMs.has(name));
-    await cluster.until(() => left.every((name) => cluster.member(name).running), 60_000, "all that are left are up");
-    await cluster.until(() => cluster.whyNotConverged(left) === null, 120_000, "all that are left are alike");
-    const isLinked = (name: string): boolean =>
-      cluster
-        .replica(name)
-        .status()
-        .peers.every(({ node, link }) => !left.includes(node) || link === "up");
-    await cluster.until(() => left.every(isLinked), 60_000, "all that are left are linked");
+    await untilAtRest(cluster, { names: left });
     for (const key of this.promised)
       if (disks.with(key, cluster.kernel.nowMs).length !== left.length)
         this.wrong.push(`${key} was promised, and is lost`);
@@ -216,16 +213,7 @@ it("a write that says nothing is on two disks where its region has two nodes, an
   };
   await kernel.run(async () => {
     await cluster.startAll();
-    await cluster.converged();
-    await cluster.until(
-      () =>
-        cluster
-          .replica("eu-1")
-          .status()
-          .peers.every(({ link }) => link === "up"),
-      20_000,
-      "linked",
-    );
+    await untilAtRest(cluster);
     expect((await put("eu-1")).durable).toMatch(/^eu=2/);
     expect((await put("us-1")).durable).toBe("eu=0, us=1");
     cluster.crash("eu-2");
