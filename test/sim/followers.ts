@@ -1,4 +1,5 @@
 import type { Asker } from "./asker.ts";
+import type { Written } from "./checkers/disk-state.ts";
 import type { Violations } from "./checkers/history.ts";
 import type { NodeSpec, SimCluster } from "./cluster.ts";
 import { type Customer, opsPath, recordPath } from "./customer.ts";
@@ -102,6 +103,26 @@ export class EdgeClient implements Customer {
     const why = (): string | null => cluster.whyNotConverged([...cluster.names, EDGE], Number.POSITIVE_INFINITY);
     await cluster
       .until(() => why() === null, 60_000, "")
-      .catch(() => violations.add("followers follow", String(why())));
+      .catch(() => this.#keepsLostWrites() || violations.add("followers follow", String(why())));
+  }
+
+  /** True if the follower has all that the owners have, and differs from them only by lost writes. It sends such writes back from its
+   *  log, so the log must be missing one of them. */
+  #keepsLostWrites(): boolean {
+    const { cluster, replicas } = this.#asker;
+    const [edge, owner] = [EDGE, cluster.names[0] ?? ""].map((name) => cluster.member(name).running?.replica.status());
+    const belowLog: Written[] = [];
+    for (const { partition, vector, digest, floor } of edge?.partitions ?? []) {
+      const wanted = owner?.partitions[partition];
+      if (!wanted || !vector.reaches(wanted.vector)) return false;
+      const ahead = vector.missingFrom(wanted.vector);
+      if (ahead.length === 0 && digest !== wanted.digest) return false;
+      for (const { actor, from } of ahead) {
+        const write = replicas.everywhere.ledger.written.get(`${partition}/${actor}:${from + 1}`);
+        if (!write?.lost) return false;
+        if (floor.seq(actor) > from) belowLog.push(write);
+      }
+    }
+    return belowLog.filter((write) => replicas.excuses.forLost("follower-keeps-lost-write", write)).length > 0;
   }
 }

@@ -22,6 +22,8 @@ export type ExcuseKind =
   | "device-edit-not-refused"
   | "team-member-unknown"
   | "session-read-misses"
+  // A follower has writes that all owners have lost, and no longer has the log entries to send them back.
+  | "follower-keeps-lost-write"
   | "quorum-read-misses"
   | "bounded-read-misses"
   // The amount of a lost write lives on in a later state of its share.

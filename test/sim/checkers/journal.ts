@@ -1,5 +1,5 @@
 import type { Cell, DotKey, DuplicatedValue, Duplicates, Row } from "../../../crdt/index.ts";
-import { dotKey, EMPTY_ROW, mayExpire, onceOf } from "../../../crdt/index.ts";
+import { dotKey, EMPTY_ROW, isTombstone, mayExpire, onceOf } from "../../../crdt/index.ts";
 import { readJournalRecord } from "../../../src/replica/write/conflict-journal.ts";
 import type { JournalRecord } from "../../../src/storage/store.ts";
 import type { DiskState, Written } from "./disk-state.ts";
@@ -25,7 +25,10 @@ export function journalGap(
   const writes = commit.writes.filter(({ key }) => keyId(key) === id);
   const copies = rows.get(id)?.copies;
   const hidden = new Set(after.copies?.values.flatMap((value) => (isHidden(value) ? value.dots.map(dotKey) : [])));
-  const gone = missing.filter((dot) => conflictDots(cellsBeside(dot, before, { copies, hidden, writes })).has(dot));
+  // A tombstone hides a value that arrives in this commit, so that value conflicts with nothing.
+  const tombstones = [...(rows.get(id)?.cells ?? [])].filter(([, cell]) => isTombstone(cell));
+  const stored = { ...before, cells: new Map([...before.cells, ...tombstones]) };
+  const gone = missing.filter((dot) => conflictDots(cellsBeside(dot, stored, { copies, hidden, writes })).has(dot));
   if (gone.length === 0) return [];
   const kept = new Set<string>();
   for (const record of commit.journal)
