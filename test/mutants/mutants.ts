@@ -5,6 +5,7 @@ import { ofTheControl } from "./of-the-control.ts";
 import { ofTheDevices } from "./of-the-devices.ts";
 import { ofTheDocuments } from "./of-the-documents.ts";
 import { ofTheDriver } from "./of-the-driver.ts";
+import { ofTheDuplicates } from "./of-the-duplicates.ts";
 import { ofTheFolds } from "./of-the-folds.ts";
 import { ofTheGossip } from "./of-the-gossip.ts";
 import { ofTheHomes } from "./of-the-homes.ts";
@@ -59,6 +60,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...ofTheRemovals,
   ...ofTheFolds,
   ...ofTheShares,
+  ...ofTheDuplicates,
   ...ofTheLines,
   ...ofTheRedis,
 ];
