@@ -58,6 +58,8 @@ export async function syncDevice({ cluster, phone }: Clients): Promise<void> {
 
 const lasting = (ms: number | null): string => (ms === null ? "" : ` for ${Math.round(ms / HOUR_MS)} h`);
 
+export const withoutTtl = (result: string): string => result.replace(/ for \d+ h$/, "");
+
 /** The value and its TTL in whole hours, as in `6 for 5 h`. */
 export async function readOverHttp({ cluster, http }: Clients, key: string, route = "kv"): Promise<string> {
   const { status, headers, text } = await http("GET", `/v1/${route}/${BUCKET}/${key}`);

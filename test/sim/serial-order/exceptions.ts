@@ -1,3 +1,4 @@
+import { withoutTtl } from "./clients.ts";
 import type { Trial } from "./trials.ts";
 
 // The concurrent operations that may end otherwise than all their serial orders do.
@@ -7,6 +8,9 @@ interface Difference extends Trial {
   readonly result: string;
   readonly expected: string;
   readonly serialRefusals: readonly string[];
+  /** If an operation has a condition: the concurrent result of the unconditional operations that the trial amounts to
+   *  when each condition is checked against the starting record. */
+  readonly unconditionalResult: string | undefined;
 }
 
 export interface Exception {
@@ -21,14 +25,14 @@ export const EXCEPTIONS_MAX = 5;
 
 const WRONG_TYPE = /wrong-type|WRONGTYPE|unsupported-type|not an integer|invalid file reference/;
 
-const withoutTtl = (result: string): string => result.replace(/ for \d+ h$/, "");
-
 export const EXCEPTIONS: readonly Exception[] = [
   {
     name: "conditions",
-    reason: "Each node checks a condition against its own data, so it can hold at both nodes, or at neither.",
+    reason:
+      "Each node checks a condition against its own data, so it can hold at both nodes, or at neither. The operations " +
+      "whose conditions hold must then merge as they do without conditions.",
     example: "absent register: SET K a ‖ SET K c NX",
-    excuses: ({ operations }) => operations.some(({ isConditional }) => isConditional),
+    excuses: ({ result, unconditionalResult }) => result === unconditionalResult,
   },
   {
     name: "two types",

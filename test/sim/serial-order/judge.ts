@@ -47,8 +47,20 @@ export interface Verdict {
   /** The number of concurrent results that were compared with a serial one. */
   readonly compared: number;
   readonly wrong: readonly string[];
-  /** The names of the exceptions that excused a result. */
-  readonly excusedBy: ReadonlySet<string>;
+  /** For each excused result, the name of its exception. */
+  readonly excusedBy: readonly string[];
+}
+
+const hasCondition = ({ operations }: Trial): boolean => operations.some(({ decidedOn }) => decidedOn);
+
+/** Replaces each conditional operation by what it amounts to on the starting record, which is all that its node has. */
+async function withoutConditions(trials: readonly Trial[]): Promise<Trial[]> {
+  const records = await inOrder(trials.map(({ start }) => ({ start, operations: [] })));
+  return trials.map(({ start, operations, isLastLate = false }, at) => ({
+    start,
+    isLastLate,
+    operations: operations.map((one) => one.decidedOn?.(records[at]?.result ?? "") ?? one),
+  }));
 }
 
 /** @param arrange chooses among the orders in which the operations can happen by the clock */
@@ -74,23 +86,33 @@ export async function judge(
   });
 
   const outcomes = await concurrently(promised, seed);
-  const verdict = { compared: 0, wrong: [] as string[], excusedBy: new Set<string>() };
-  for (const [at, trial] of promised.entries()) {
-    const { result = "", refusals = [] } = outcomes[at] ?? {};
+  const compared = promised
+    .map((trial, at) => ({ ...trial, result: "", refusals: [], ...outcomes[at] }))
     // A late operation meets a record that has changed, so its node may refuse it. Its author is told.
-    if (trial.isLastLate && refusals.length > 0) continue;
-    verdict.compared += 1;
-    if (result === trial.expected) continue;
-    const exception = EXCEPTIONS.find(({ excuses }) => excuses({ ...trial, result }));
-    if (exception) verdict.excusedBy.add(exception.name);
+    .filter(({ isLastLate, refusals }) => !isLastLate || refusals.length === 0);
+  const different = compared.filter(({ result, expected }) => result !== expected);
+
+  const conditional = different.filter(hasCondition);
+  const unconditional = conditional.length > 0 ? await withoutConditions(conditional) : [];
+  const unconditionalOutcomes = conditional.length > 0 ? await concurrently(unconditional, seed) : [];
+
+  const verdict = { compared: compared.length, wrong: [] as string[], excusedBy: [] as string[] };
+  for (const trial of different) {
+    const unconditionalResult = unconditionalOutcomes[conditional.indexOf(trial)]?.result;
+    const exception = EXCEPTIONS.find(({ excuses }) => excuses({ ...trial, unconditionalResult }));
+    if (exception) verdict.excusedBy.push(exception.name);
     else
       verdict.wrong.push(
         [
-          `${nameOf(trial)} gives ${result}; in order: ${trial.expected}`,
-          ...refusals,
+          `${nameOf(trial)} gives ${trial.result}; in order: ${trial.expected}`,
+          ...(unconditionalResult === undefined ? [] : [`without conditions: ${unconditionalResult}`]),
+          ...trial.refusals,
           ...trial.serialRefusals.slice(0, 1).map((refusal) => `one order gets ${refusal}`),
         ].join("; "),
       );
   }
+  // An unconditional result is a valid reference only if it passes this test itself.
+  if (unconditional.length > 0)
+    verdict.wrong.push(...(await judge(unconditional, seed, ([first]) => (first ? [first] : []))).wrong);
   return verdict;
 }

@@ -2,7 +2,7 @@ import type { StarlingError } from "../../../src/client/errors.ts";
 import type { OfflineEditOptions } from "../../../src/client/offline/types.ts";
 import type { Verb } from "../../../src/client/types.ts";
 import type { OpJson } from "../../../src/db/api.ts";
-import { BUCKET, type Clients, HOUR_MS, wallMs } from "./clients.ts";
+import { BUCKET, type Clients, HOUR_MS, wallMs, withoutTtl } from "./clients.ts";
 
 // An example of each operation of HTTP, of the Redis port and of offline edits. The tables are keyed by the product's
 // own names, so an operation without an example fails the type checker or serial-order.test.ts.
@@ -21,8 +21,9 @@ export interface Operation {
   readonly kinds: readonly Kind[];
   /** True for another spelling or option of an operation that has a main example. */
   readonly isVariant: boolean;
-  /** True if it depends on the record's state, like `SET NX`. */
-  readonly isConditional?: boolean;
+  /** Only if it depends on the record's state, like `SET NX`: the unconditional operation that it amounts to.
+   *  @param record the value and its TTL, as a trial's result has them */
+  readonly decidedOn?: (record: string) => Operation;
   /** True if it names the values that its author saw, so that it stays concurrent however late it is sent. */
   readonly canWait: boolean;
   /** Does what the author does before the write is sent: reads a context, or edits the device's local store. */
@@ -137,7 +138,8 @@ interface Command {
   readonly line: string;
   readonly kinds: readonly Kind[];
   readonly isVariant?: boolean;
-  readonly isConditional?: boolean;
+  /** For a conditional command: the line that it amounts to on this record, or false if it changes nothing. */
+  readonly decide?: (record: string) => string | false;
 }
 
 const STRINGS: readonly Kind[] = ["register", "counter", "number"];
@@ -145,7 +147,12 @@ const NUMBERS: readonly Kind[] = ["counter", "number", "stock"];
 const ANY: readonly Kind[] = [...STRINGS, "stock", "set", "map"];
 const main = (line: string, kinds: readonly Kind[]): Command => ({ line, kinds });
 const other = (line: string, kinds: readonly Kind[]): Command => ({ line, kinds, isVariant: true });
-const conditional = (line: string, kinds: readonly Kind[]): Command => ({ ...other(line, kinds), isConditional: true });
+const conditional = (line: string, kinds: readonly Kind[], decide: NonNullable<Command["decide"]>): Command => ({
+  ...other(line, kinds),
+  decide,
+});
+const isAbsent = (record: string): boolean => record === "absent";
+const hasTtl = (record: string): boolean => record !== withoutTtl(record);
 
 /** By the names in `KEY_COMMANDS` and `PROGRAM_COMMANDS`. A command on several keys, such as `MSET`, runs one of these for each key. */
 export const REDIS_COMMANDS: Readonly<Record<string, readonly [Command, ...Command[]]>> = {
@@ -156,10 +163,10 @@ export const REDIS_COMMANDS: Readonly<Record<string, readonly [Command, ...Comma
     other("SET K b KEEPTTL", ["register"]),
     other("SET K 300 KEEPTTL", ["counter", "number"]),
     other("MSET K a", ["register"]),
-    conditional("SET K c NX", ["register"]),
-    conditional("SET K d XX", ["register"]),
+    conditional("SET K c NX", ["register"], (it) => isAbsent(it) && "SET K c"),
+    conditional("SET K d XX", ["register"], (it) => !isAbsent(it) && "SET K d"),
   ],
-  setnx: [conditional("SETNX K 7", ["number"])],
+  setnx: [conditional("SETNX K 7", ["number"], (it) => isAbsent(it) && "SET K 7")],
   getset: [other("GETSET K a", ["register"])],
   setex: [main("SETEX K 7200 b", ["register"])],
   psetex: [other("PSETEX K 7200000 200", ["counter", "number"])],
@@ -169,7 +176,7 @@ export const REDIS_COMMANDS: Readonly<Record<string, readonly [Command, ...Comma
     other("RENAME K K2", [...STRINGS, "set", "map"]),
     other("SET K2 9 EX 7200; RENAME K2 K", ["counter", "number"]),
   ],
-  renamenx: [conditional("SET K2 e; RENAMENX K2 K", ["register"])],
+  renamenx: [conditional("SET K2 e; RENAMENX K2 K", ["register"], (it) => isAbsent(it) && "SET K2 e; RENAME K2 K")],
   incr: [main("INCR K", NUMBERS)],
   decr: [other("DECR K", NUMBERS)],
   incrby: [other("INCRBY K 10", ["number"])],
@@ -179,10 +186,11 @@ export const REDIS_COMMANDS: Readonly<Record<string, readonly [Command, ...Comma
     main("EXPIRE K 3600", ANY),
     other("EXPIRE K 32400", ["number"]),
     other("EXPIRE K 0", ["counter"]),
-    conditional("EXPIRE K 10800 NX", ["counter"]),
-    conditional("EXPIRE K 10800 XX", ["counter"]),
-    conditional("EXPIRE K 25200 GT", ["counter"]),
-    conditional("EXPIRE K 10800 LT", ["counter"]),
+    conditional("EXPIRE K 10800 NX", ["counter"], (it) => !hasTtl(it) && "EXPIRE K 10800"),
+    conditional("EXPIRE K 10800 XX", ["counter"], (it) => hasTtl(it) && "EXPIRE K 10800"),
+    // A starting record has a TTL of 5 hours, or none.
+    conditional("EXPIRE K 25200 GT", ["counter"], (it) => hasTtl(it) && "EXPIRE K 25200"),
+    conditional("EXPIRE K 10800 LT", ["counter"], () => "EXPIRE K 10800"),
   ],
   pexpire: [other("PEXPIRE K 32400000", ["counter", "map"])],
   expireat: [other("EXPIREAT K @1s", ["register"])],
@@ -190,7 +198,7 @@ export const REDIS_COMMANDS: Readonly<Record<string, readonly [Command, ...Comma
   persist: [other("PERSIST K", ANY)],
   hset: [main("HSET K name other", ["map"]), other("HSET K n 100", ["map"])],
   hmset: [other("HMSET K name new city Rome", ["map"])],
-  hsetnx: [conditional("HSETNX K city Bern", ["map"])],
+  hsetnx: [conditional("HSETNX K city Bern", ["map"], (it) => !it.includes("city") && "HSET K city Bern")],
   hdel: [main("HDEL K n", ["map"])],
   hincrby: [main("HINCRBY K n 2", ["map"])],
   sadd: [main("SADD K d", ["set"])],
@@ -199,19 +207,25 @@ export const REDIS_COMMANDS: Readonly<Record<string, readonly [Command, ...Comma
     conditional(
       "EVAL redis.call('set',KEYS[1],0,'ex',7200,'nx')redis.call('incrby',KEYS[1],1)return(redis.call('pttl',KEYS[1])) 1 K",
       ["counter", "number"],
+      (it) =>
+        isAbsent(it) ? "EVAL redis.call('set',KEYS[1],0,'ex',7200)redis.call('incrby',KEYS[1],1) 1 K" : "INCRBY K 1",
     ),
-    conditional("EVAL redis.call('set',KEYS[1],(redis.call('get',KEYS[1])or'')..'x') 1 K", ["register"]),
+    conditional(
+      "EVAL redis.call('set',KEYS[1],(redis.call('get',KEYS[1])or'')..'x') 1 K",
+      ["register"],
+      (it) => `SET K ${isAbsent(it) ? "" : withoutTtl(it)}x`,
+    ),
   ],
   srem: [main("SREM K b", ["set"])],
 };
 
-function overRedis({ line, kinds, isVariant = false, isConditional = false }: Command): Operation {
+function overRedis({ line, kinds, isVariant = false, decide }: Command): Operation {
   return {
     name: line,
     via: "redis",
     kinds,
     isVariant,
-    isConditional,
+    ...(decide && { decidedOn: (record: string) => overRedis(other(decide(record) || "EXISTS K", kinds)) }),
     canWait: false,
     prepare:
       async ({ cluster, redis }, key) =>

@@ -1,11 +1,11 @@
-import { beforeAll, expect, it } from "vitest";
+import { afterAll, beforeAll, expect, it } from "vitest";
 import { KEY_COMMANDS } from "../../../src/api/redis/key-commands/table.ts";
 import { PROGRAM_COMMANDS } from "../../../src/api/redis/programs/table.ts";
 import { seededRng } from "../../../src/core/kernel/rng.ts";
 import { IS_FULL_RUN, seedsFor } from "../../seed.ts";
 import { pick } from "../workload.ts";
 import { EXCEPTIONS, EXCEPTIONS_MAX } from "./exceptions.ts";
-import { acceptedOperations, allPairs, type Choices, judge, nameOf, someTriples } from "./judge.ts";
+import { acceptedOperations, allPairs, type Choices, judge, nameOf, someTriples, type Verdict } from "./judge.ts";
 import { KINDS, OPERATIONS, REDIS_COMMANDS } from "./operations.ts";
 import type { Trial } from "./trials.ts";
 
@@ -22,6 +22,14 @@ beforeAll(async () => {
   choices = await acceptedOperations();
 });
 
+const verdicts: Verdict[] = [];
+afterAll(() => {
+  const excused = verdicts.flatMap(({ excusedBy }) => excusedBy);
+  const counts = EXCEPTIONS.map(({ name }) => `${name}: ${excused.filter((by) => by === name).length}`);
+  const compared = verdicts.reduce((sum, verdict) => sum + verdict.compared, 0);
+  console.info(`serial order: ${compared} results compared. Excused by ${counts.join("; ")}`);
+});
+
 it("each Redis command that writes has an example", () => {
   const writing = [...KEY_COMMANDS, ...PROGRAM_COMMANDS].filter(([, { isWrite }]) => isWrite).map(([name]) => name);
   // The session turns an EVALSHA into an EVAL.
@@ -36,7 +44,7 @@ it("each example is accepted on some record", () => {
 it("there are few exceptions, and each of them is needed", async () => {
   const examples = allPairs(choices).filter((pair) => EXCEPTIONS.some(({ example }) => example === nameOf(pair)));
   const { excusedBy } = await judge(examples, 1, (ways) => ways);
-  expect([...excusedBy].sort()).toEqual(EXCEPTIONS.map(({ name }) => name).sort());
+  expect([...new Set(excusedBy)].sort()).toEqual(EXCEPTIONS.map(({ name }) => name).sort());
   expect(EXCEPTIONS.length).toBeLessThanOrEqual(EXCEPTIONS_MAX);
 });
 
@@ -48,19 +56,19 @@ it.each(KINDS)(`concurrent pairs on a %s end as in order: seed ${PAIRS_SEED}`, a
   const pairs = allPairs(choices)
     .filter(({ start }) => start.kind === kind)
     .filter((pair) => TRIES_ALL_PAIRS || isMain(pair) || rng.below(100) < SAMPLED_PERCENT);
-  const { compared, wrong } = await judge(pairs, PAIRS_SEED, (ways) => (TRIES_ALL_PAIRS ? ways : [pick(ways, rng)]));
-  expect(wrong, `among ${compared} results of ${pairs.length} pairs`).toEqual([]);
-  expect(compared).toBeGreaterThan(0);
+  const verdict = await judge(pairs, PAIRS_SEED, (ways) => (TRIES_ALL_PAIRS ? ways : [pick(ways, rng)]));
+  verdicts.push(verdict);
+  expect(verdict.wrong, `among ${verdict.compared} results of ${pairs.length} pairs`).toEqual([]);
+  expect(verdict.compared).toBeGreaterThan(0);
 });
 
 it.each(seedsFor("serial triples", { gate: 1, all: 4, campaign: process.env.SERIAL_TRIPLES_SEEDS }))(
   "concurrent triples end as in order: seed %i",
   async (seed) => {
     const rng = seededRng(seed);
-    const { compared, wrong } = await judge(someTriples(choices, TRIPLES_PER_SEED, rng), seed, (ways) => [
-      pick(ways, rng),
-    ]);
-    expect(wrong).toEqual([]);
-    expect(compared).toBeGreaterThan(0);
+    const verdict = await judge(someTriples(choices, TRIPLES_PER_SEED, rng), seed, (ways) => [pick(ways, rng)]);
+    verdicts.push(verdict);
+    expect(verdict.wrong).toEqual([]);
+    expect(verdict.compared).toBeGreaterThan(0);
   },
 );
