@@ -165,7 +165,8 @@ export class ControlPlane implements PlaneApi {
       settings: { ...RAFT_SETTINGS, ...settings },
       // A message is lost if the links aren't open yet, and Raft resends it.
       send: (message) => this.#links?.send(message),
-      mayBeElected: (lastIndex, isTransfer) => this.#membership.mayBeElected(lastIndex, isTransfer),
+      knownCommitted: () => this.#membership.knownCommitted,
+      holdsVotes: () => this.#membership.holdsVotes(),
       // A new node accepts messages from any node that has the salt. Once it has a state, it accepts only committed members.
       allow: (node) => this.state === null || this.state.members.has(node),
       mayTakePart: (log) => this.#membership.mayTakePart(log),
@@ -306,7 +307,8 @@ export class ControlPlane implements PlaneApi {
   /** Outside the Raft group, or before the group's log has arrived, gossip says who leads and who votes. */
   status(): RaftStatus {
     const status = this.#raft.status();
-    if (status.state === "running" && this.#isRaftMember && status.voters.length > 0) return status;
+    const hasGroup = status.voters.length > 0 && !this.#membership.isReplaying;
+    if (status.state === "running" && this.#isRaftMember && hasGroup) return status;
     return { ...this.#rpcClient.statusOf(status), reason: this.#membership.why ?? status.reason };
   }
 

@@ -134,16 +134,22 @@ export class RaftMembership {
     return this.#stateAtRollback !== null && this.#stateAtRollback === this.#options.state() ? LOG_ROLLED_BACK : null;
   }
 
-  /** Whether this node may vote for a candidate whose log ends at this index, or be that candidate.
-   *  @param isTransfer a live leader has chosen the candidate, and found its log complete */
-  mayBeElected(lastIndex: number, isTransfer: boolean): boolean {
-    return (isTransfer || !this.#rollbackCheck.holdsVotes()) && lastIndex >= this.#knownCommitted;
+  holdsVotes(): boolean {
+    return this.#rollbackCheck.holdsVotes();
   }
 
-  /** A state's version is the index of the entry that produced it. 0 unless other nodes have sent a state that is newer than the log. */
-  get #knownCommitted(): number {
-    const state = this.#options.state();
-    return state && isOlder(this.#options.logged(), state) ? state.version : 0;
+  /** The index that this node's log must reach to be whole (I17): a state's version is the index of the entry that produced it. 0 unless
+   *  other nodes have sent a state that is newer than the log. It survives a restart, because a new log is created only after the state
+   *  that records its instance was saved (`#renew`). */
+  get knownCommitted(): number {
+    const [state, logged] = [this.#options.state(), this.#options.logged()];
+    return state && (logged === null || isOlder(logged, state)) ? state.version : 0;
+  }
+
+  /** True while a new log hasn't reached the entry that records it. Its configuration is then a past one. */
+  get isReplaying(): boolean {
+    const instanceIn = (state: ControlState | null): string | null => state?.members.get(this.#self)?.instance ?? null;
+    return this.knownCommitted > 0 && instanceIn(this.#options.logged()) !== instanceIn(this.#options.state());
   }
 
   /** True if there is no leader, and this voter's log is too short for it to be elected. If that is true of all voters, no leader is ever
@@ -151,7 +157,7 @@ export class RaftMembership {
   #waitsForLongerLog({ role }: Readonly<Member>): boolean {
     const { state, leader, indexes } = this.#host.status();
     const isLeaderless = leader === null && leaderAmong(this.#options.neighbours()) === null;
-    return role === "voter" && state === "running" && isLeaderless && indexes.last < this.#knownCommitted;
+    return role === "voter" && state === "running" && isLeaderless && indexes.last < this.knownCommitted;
   }
 
   /** Detects a log that was rolled back. If a majority was rolled back, the group would commit other changes in place of the lost ones.
@@ -266,7 +272,8 @@ export class RaftMembership {
   // ---- the log of a member
 
   async #renew(instance: string): Promise<void> {
-    // Save the state first. Otherwise the next start would find a log with an unknown instance, and claim a new one again.
+    // Save the state first. Otherwise the next start would find a log with an unknown instance, and claim a new one again. Nor would
+    // it know how far the log must get (`knownCommitted`).
     if (!(await this.#options.keep())) return;
     await this.#host.renew(instance);
     this.#newInstance = null;

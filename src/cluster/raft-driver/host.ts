@@ -35,7 +35,10 @@ export interface RaftHostOptions<Result> {
   /** Whether to accept messages from a node that isn't in this node's view of the group. A lagging member must accept a leader that has
    *  joined in the meantime, but not a node that was permanently removed. */
   readonly allow: (node: Id) => boolean;
-  readonly mayBeElected?: (lastIndex: number, isTransfer: boolean) => boolean;
+  /** A committed index that this node knows of outside its log, or 0. No node is elected with a log that ends before it. */
+  readonly knownCommitted?: () => number;
+  /** True while this node must neither request votes nor grant one. Candidates retry. */
+  readonly holdsVotes?: () => boolean;
   /** True if this node may participate with this log; otherwise the reason why not. Called when the log is loaded, and by `reconsider`. */
   readonly mayTakePart: (log: LoadedLog) => true | string;
   /** Called when a write failed or a state was impossible: the process must stop (I13). */

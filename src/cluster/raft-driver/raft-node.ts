@@ -29,8 +29,8 @@ export interface RaftNodeOptions<Result> {
   readonly stats: RaftStats;
   readonly send: (message: Message) => void;
   readonly allow: (node: Id) => boolean;
-  /** Whether a candidate whose log ends at this index may be elected, by what this node knows outside its log. Candidates retry. */
-  readonly mayBeElected?: (lastIndex: number, isTransfer: boolean) => boolean;
+  readonly knownCommitted?: () => number;
+  readonly holdsVotes?: () => boolean;
   readonly onLeader: (leader: Id | null, term: number) => void;
   /** Called when the log turns out to have lost its tail. The callee ends this run and abandons the log. */
   readonly onLost: (lost: LostLogError) => void;
@@ -64,7 +64,7 @@ export class RaftNode<Result> implements FigureSources<Result> {
       this.#request((core) => core.read(id)),
     );
     const onLeader = (leader: Id | null, term: number): void => this.#onLeader(leader, term);
-    const send = (message: Message): void => (this.#isUnfitCandidate(message) ? undefined : options.send(message));
+    const send = (message: Message): void => (this.#isHeldVote(message) ? undefined : options.send(message));
     this.#elections = new ElectionMonitor(env, raft, stats);
     this.#replication = new ReplicationMonitor(env.clock, raft, stats);
     const observe = (): void => this.#observe();
@@ -146,7 +146,7 @@ export class RaftNode<Result> implements FigureSources<Result> {
     const isMember = [incoming, outgoing, learners].some((ids) => ids.has(from));
     if (!isMember && !allow(from)) throw new InputError("not-a-member", `${from} is no member of this group`);
     checkPlausible(message, this.raft);
-    if (this.#isUnfitCandidate(message)) return;
+    if (this.#isHeldVote(message)) return;
     if (message.type === "propose")
       for (const payload of message.payloads)
         checkForwarded(payload, settings.proposalBytesMax, (data) => machine.check(data));
@@ -156,10 +156,9 @@ export class RaftNode<Result> implements FigureSources<Result> {
     if (message.type === "propose") this.loop.sender.waits(from, this.raft.indexes.last);
   }
 
-  /** A candidate that is missing a committed entry can win only with the vote of a node whose log was restored from an older copy. The
-   *  new leader would then commit a different entry at that index. */
-  #isUnfitCandidate(message: Message): boolean {
-    return message.type === "vote" && this.#options.mayBeElected?.(message.lastIndex, message.transfer) === false;
+  /** The votes of a transfer aren't held: a live leader has chosen the candidate, and found its log complete. */
+  #isHeldVote(message: Message): boolean {
+    return message.type === "vote" && !message.transfer && this.#options.holdsVotes?.() === true;
   }
 
   #onLeader(leader: Id | null, term: number): void {
@@ -190,6 +189,7 @@ export class RaftNode<Result> implements FigureSources<Result> {
   step(act: (raft: Raft) => void): void {
     if (this.#hasEnded) return;
     this.#guarded(() => {
+      this.raft.setKnownCommitted(this.#options.knownCommitted?.() ?? 0);
       act(this.raft);
       this.#observe();
       this.loop.run();

@@ -123,6 +123,8 @@ export class Core {
   transferElapsed = 0;
   /** Index of the last change of the group, which may not be applied yet. Only one change at a time is allowed. */
   pendingChange = 0;
+  /** An index that is committed, by what the driver knows outside this log. See `Election.isEligible`. */
+  knownCommitted = 0;
   #now: Message[] = [];
   #afterDurable: Message[] = [];
 

@@ -18,7 +18,11 @@ export class Election {
 
   /** Called when the election timeout passes without a message from a leader. */
   timeout(): void {
+    const core = this.#core;
+    if (core.role === "leader") return;
     if (this.#mayCampaign()) this.#campaign(true, false);
+    // A campaign would have ended the trust in a silent leader, too.
+    else if (core.isVoter && !this.isEligible(core.log.lastIndex)) core.leader = null;
   }
 
   /** Called when the leader hands over: this node asks for votes at once, without a pre-vote. */
@@ -26,10 +30,22 @@ export class Election {
     if (this.#mayCampaign()) this.#campaign(false, true);
   }
 
+  /** Whether a node whose log ends at this index may be elected, be it this node or another one (I17). A log that ends before a
+   *  committed entry is only a part of the group's history, and so is its configuration:
+   *
+   *      index    1 (snapshot)    6               14
+   *      voters   a               a, b, c         b, c (a has lost its log, and gets a new one)
+   *
+   *  If the new log of `a` is interrupted after the snapshot, `a` needs no vote but its own. So counting votes isn't enough. */
+  isEligible(lastIndex: number): boolean {
+    return lastIndex >= this.#core.knownCommitted;
+  }
+
   /** False while a committed change of the group isn't applied yet: it decides who may vote. */
   #mayCampaign(): boolean {
     const core = this.#core;
     if (core.role === "leader" || !core.isVoter || core.log.unstableSnapshot()) return false;
+    if (!this.isEligible(core.log.lastIndex)) return false;
     const { applied, committed } = core.log;
     return !core.log.slice(applied + 1, committed + 1).some(({ payload }) => payload.kind === "change");
   }

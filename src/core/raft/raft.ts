@@ -106,6 +106,12 @@ export class Raft {
     if (core.electionElapsed >= core.electionTimeout) this.#election.timeout();
   }
 
+  /** Tells this node of a committed index that its log may not have reached; 0 if none is known. A node whose log ends before that
+   *  index neither campaigns nor gets this node's vote. */
+  setKnownCommitted(index: number): void {
+    this.#core.knownCommitted = index;
+  }
+
   /** Proposes entries on the leader, or forwards them to it. Throws InputError if they can't be accepted; then nothing has
    *  happened. Accepted entries may still fail to be committed. */
   propose(payloads: readonly Payload[]): void {
@@ -158,6 +164,7 @@ export class Raft {
   step(message: Message): void {
     const core = this.#core;
     if (message.to !== core.config.id) return;
+    if (message.type === "vote" && !this.#election.isEligible(message.lastIndex)) return;
     if (message.type === "heartbeat" && message.term >= core.term) this.#checkEnd(message);
     if (message.type === "append" && message.term >= core.term) this.#checkCommitted(message);
     if (message.type === "vote-reply") this.#election.learn(message);

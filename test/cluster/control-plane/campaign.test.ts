@@ -4,8 +4,10 @@ import { RandomLife } from "./random-life.ts";
 
 // More seeds: STARLING_PLANE_SEEDS=300 npx vitest run test/cluster/control-plane/campaign.test.ts
 const SEEDS = seedsFor("control plane", {
-  // An emptied node refuses a write before it has claimed a new Raft log.
-  regression: [479067],
+  regression: [
+    479067, // an emptied node refuses a write before it has claimed a new Raft log
+    519217, // an emptied founder that had only the first snapshot elected itself
+  ],
   gate: 4,
   all: 8,
   campaign: process.env.STARLING_PLANE_SEEDS,

@@ -190,6 +190,13 @@ describe("a log takes part", () => {
   });
 });
 
+it("an empty log must reach the version of the state that other nodes have sent", () => {
+  const one = stage();
+  expect(one.seat.knownCommitted).toBe(0);
+  one.state = { ...stateOf(one.hostile), version: 14 };
+  expect(one.seat.knownCommitted).toBe(14);
+});
+
 describe("what another node answers", () => {
   const outside = (answer: Uint8Array): ControlRpcClient => {
     const hostile = new HostileEnv(new MemoryRaftStore());
