@@ -204,13 +204,18 @@ export class Readiness {
   }
 
   #isWaitedFor(peer: OutboundPeer): boolean {
-    return !this.#isCaughtUpWith(peer) && !this.#isDown(peer);
+    return !this.#isCaughtUpWith(peer) && !this.#isDown(peer) && !this.#isNoSource(peer.node);
+  }
+
+  /** A follower that has never been complete learns nothing from an owner that isn't ready: that owner may have lost its store (I17). */
+  #isNoSource(node: NodeId): boolean {
+    return this.#isPartial && this.#options.owners.isFollower && !this.peerReports.isReady(node);
   }
 
   #isCaughtUpWith(peer: OutboundPeer): boolean {
     const { node, shownAtStart } = peer;
     if (this.#caughtUpWith.has(node)) return true;
-    if (shownAtStart === null || !this.newOwnerBarrier.hasShownAll(peer)) return false;
+    if (shownAtStart === null || this.#isNoSource(node) || !this.newOwnerBarrier.hasShownAll(peer)) return false;
     const goalNow = (): CatchUpTarget => new CatchUpTarget(node, this.#options.partitions);
     let next = this.#goals.get(node) ?? { target: goalNow(), isLast: false };
     while (next.target.isReached()) {
