@@ -135,6 +135,7 @@ export class ControlPlane implements PlaneApi {
       self: config.node.id,
       env,
       replica,
+      hasCompleteSource: () => this.#ownership.hasCompleteSource,
       hasShards: options.hasShards,
       chunks: options.chunks,
       state: () => this.state,

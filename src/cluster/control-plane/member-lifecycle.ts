@@ -30,6 +30,8 @@ export interface MemberLifecycleOptions {
   readonly self: string;
   readonly env: Env;
   readonly replica: ReplicaProgress;
+  /** True if some owner has said that its replica is complete. */
+  readonly hasCompleteSource: () => boolean;
   /** True while this node has a shard's folder, or the placement table assigns it a shard. */
   readonly hasShards: () => boolean;
   /** The files of this node's objects. Keep calling with the same position. */
@@ -56,8 +58,8 @@ const FREE_MS = 3_000;
 /** Longest time that the node waits to be removed: the group may have lost its quorum. */
 const NEEDED_MS_MAX = 15_000;
 
-/** The steps of joining and leaving that a member takes by itself: it becomes an owner once it has caught up, and leaves once
- *  other nodes have all its writes. */
+/** The steps of joining and leaving that a member takes by itself: it becomes an owner once it has caught up with a complete
+ *  replica, and leaves once other nodes have all its writes. */
 export class MemberLifecycle {
   readonly #options: MemberLifecycleOptions;
   #drainingSinceMs: number | null = null;
@@ -112,8 +114,9 @@ export class MemberLifecycle {
   }
 
   async #activate(): Promise<void> {
-    const { self, replica, isSettled } = this.#options;
+    const { self, replica, hasCompleteSource, isSettled } = this.#options;
     if (!replica.isCaughtUp()) this.why = "copying the data before it owns any";
+    else if (!hasCompleteSource()) this.why = "waiting for an owner that has all data: see `starling health`";
     else if (!isSettled()) this.why = "its membership is not committed yet";
     else await this.#propose({ kind: "activate", member: self, by: self, reason: "it has caught up", ifVersion: null });
   }

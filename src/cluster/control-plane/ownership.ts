@@ -81,15 +81,22 @@ export class Ownership {
   }
 
   /** Called with the first state that this data directory receives. If that state records a Raft log for this node, the node had a log and
-   *  data before, and has lost them. Copying may already have finished, though. */
+   *  data before, and has lost them. Having caught up by now proves nothing: the other owners may have lost their stores too. */
   onFirstState({ members }: ControlState): void {
     const hadLog = (members.get(this.#options.config.node.id)?.instance ?? null) !== null;
-    if (hadLog && !this.#options.owners.isFollower && !this.#options.replica.isCaughtUp()) void this.#setLost(true);
+    if (hadLog && !this.#options.owners.isFollower) void this.#setLost(true);
   }
 
-  /** Checks whether the replica is complete again. Called each second. */
+  /** Whether some other owner has a complete replica. Only catching up with such an owner makes a joining or emptied node complete
+   *  (I17). */
+  get hasCompleteSource(): boolean {
+    return this.#sources.isAnyComplete;
+  }
+
+  /** Looks for a complete source while this node needs one, and checks whether a lost replica is complete again. Called each second. */
   tick(): void {
-    if (!this.#isLost || this.#state === null) return;
+    const isJoining = this.#state?.members.get(this.#options.config.node.id)?.state === "joining";
+    if (this.#state === null || !(this.#isLost || isJoining)) return;
     this.#sources.probe(() => this.#checkLoss());
     this.#checkLoss();
   }
@@ -97,7 +104,7 @@ export class Ownership {
   #checkLoss(): void {
     const { replica, env } = this.#options;
     if (!this.#isLost) return;
-    if (this.#sources.isAnyComplete && replica.isCaughtUp()) void this.#setLost(false);
+    if (this.hasCompleteSource && replica.isCaughtUp()) void this.#setLost(false);
     const isLostEverywhere = this.#isLostEverywhere;
     if (isLostEverywhere && !this.#wasLostEverywhere) env.log.error("store.lost", { detail: LOST_EVERYWHERE });
     this.#wasLostEverywhere = isLostEverywhere;

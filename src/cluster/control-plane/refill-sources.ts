@@ -5,13 +5,13 @@ import { RemoteError } from "../../runtime/transport/link.ts";
 import { callRpc } from "../../runtime/transport/rpc.ts";
 import type { PlaneOptions } from "./options.ts";
 
-// Asks the other owners whether they have the data that this node has lost.
+// Asks the other owners whether they have the data that this node has lost, or needs in order to join.
 
 const RPC_TIMEOUT_MS = 2_000;
 
 type Options = Pick<PlaneOptions, "owners" | "replica" | "peerListener">;
 
-/** The owners from which a node can refill its store. Catching up alone proves nothing, because the other owners may
+/** The owners from which a node can fill its store. Catching up alone proves nothing, because the other owners may
  *  have lost their stores too. */
 export class RefillSources {
   readonly #options: Options;

@@ -1,8 +1,8 @@
 import { expect, it } from "vitest";
 import { allShards, type Shard } from "../../../src/cluster/placement/shard-map.ts";
 import { present } from "../../../src/core/kernel/assert.ts";
-import type { SimCluster } from "../../sim/cluster.ts";
-import { founded, holdersNow, newestState, nodesIn, setHome, settled, takeSteps } from "../../sim/homes.ts";
+import type { SimCluster, SimClusterOptions } from "../../sim/cluster.ts";
+import { founded, holdersNow, newestState, nodesIn, sendJson, setHome, settled, takeSteps } from "../../sim/homes.ts";
 import { SHARDS_DIR } from "../../sim/observed.ts";
 import { get, put, said } from "../../sim/scenarios/kit.ts";
 import { inCluster, startOne } from "../control-plane/clusters.ts";
@@ -17,7 +17,11 @@ interface Scene {
 }
 
 /** Three nodes, and a home with one shard that has the record `old`. */
-function withReplicas(replicas: number, run: (scene: Scene) => Promise<void>): Promise<void> {
+function withReplicas(
+  replicas: number,
+  run: (scene: Scene) => Promise<void>,
+  options: Partial<SimClusterOptions> = {},
+): Promise<void> {
   const inHome = async (c: SimCluster): Promise<void> => {
     await founded(c);
     await setHome(c, "eu", { buckets: ["b"], regions: { eu: replicas }, shards: 1 });
@@ -30,8 +34,14 @@ function withReplicas(replicas: number, run: (scene: Scene) => Promise<void>): P
     expect((await put(c, other, "old", "kept", "?w=all")).status).toBe(204);
     await run({ c, shard, holds, other });
   };
-  return inCluster(1, inHome, { nodes: nodesIn({ eu: 3 }) });
+  return inCluster(1, inHome, { nodes: nodesIn({ eu: 3 }), ...options });
 }
+
+/** Logs are cut soon, and snapshots come in many small parts. */
+const SLOW_COPIES: Partial<SimClusterOptions> = {
+  config: (base) => ({ ...base, replication: { ...base.replication, historyMs: 2_000 } }),
+  tuning: () => ({ snapshotSizes: { partBytes: 5_000, answerBytes: 2_500, stepBytes: 2_500 } }),
+};
 
 function loseShards(c: SimCluster, node: string): void {
   c.crash(node);
@@ -177,3 +187,36 @@ it("a holder that was given up doesn't hide a loss with its older copy, and brin
     await settled(c, 60_000);
     for (const node of c.names) expect([await get(c, node, "old"), await get(c, node, "later")]).toEqual(["kept", 404]);
   }));
+
+it.each(["an emptied holder", "a new holder"])(
+  "%s that had caught up with an empty folder is complete only with the records of the folder that is put back",
+  (who) =>
+    withReplicas(
+      who === "a new holder" ? 1 : 2,
+      async ({ c, shard, holds, other }) => {
+        const [keeper = "", copier = other] = holds;
+        const folder = `${SHARDS_DIR}/eu.0`;
+        const items = Array.from({ length: 200 }, (_, i) => ({
+          action: "put",
+          bucket: "b",
+          key: `k${i}`,
+          value: "v".repeat(2_000),
+        }));
+        expect((await sendJson(c, keeper, "POST", "/v1/batch", { items })).status).toBe(200);
+        await c.until(() => c.image(keeper, folder)?.log.length === 0, 120_000, "the log is cut");
+        const image = present(c.image(keeper, folder), "it has the folder");
+        for (const node of holds) loseShards(c, node);
+        for (const node of holds) await startOne(c, node);
+        if (copier === other) await takeSteps(c, { step: "come", shard: shard.number, node: other, instead: null });
+        await c.kernel.sleep(10_000);
+        await c.stop(keeper);
+        c.restoreImage(keeper, image, folder);
+        c.kernel.links.setQuality("eu", "eu", { delayMs: 100 });
+        await startOne(c, keeper);
+        const held = present(c.member(copier).running?.placement.shards.find(shard.number), "the shard is open");
+        await c.until(() => held.isComplete, 120_000, `${copier} is complete`);
+        expect(held.replica.status().records).toBe(items.length + 1);
+      },
+      SLOW_COPIES,
+    ),
+);

@@ -57,6 +57,8 @@ export class OtherHolders {
     this.#isProbing = true;
     const probes = this.#replica.readiness.peers().map(async (peer) => {
       const isReady = await callRpc(peer, IS_READY, null, RPC_TIMEOUT_MS).catch(ignoreTransient);
+      // This node may have caught up with that holder before an operator put the holder's folder back.
+      if (isReady && !this.#ready.has(peer.node) && !this.#isComplete()) this.#replica.readiness.forget(peer.node);
       if (isReady) this.#ready.add(peer.node);
       else this.#ready.delete(peer.node);
       // Holders that run earlier releases refuse this call.
