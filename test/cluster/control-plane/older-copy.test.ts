@@ -98,3 +98,46 @@ it("a voter that went back and one that only heard of a change elect nobody, and
       "later",
     ]);
   }));
+
+/** The leader and one voter commit a change while the third voter is partitioned from both. Then that one voter goes back to a copy
+ *  from before the change, and for a while reaches only the third. Returns the nodes that have the change in the end. */
+async function keepersAfterRollback(cluster: SimCluster, { removesLog }: { removesLog: boolean }): Promise<string[]> {
+  const { kernel } = cluster;
+  await cluster.startAll();
+  await voters(cluster, 3);
+  await kernel.sleep(1_000);
+  const leader = await elected(cluster);
+  const [rolledBack = "", late = ""] = cluster.names.filter((name) => name !== leader);
+  const copy = cluster.wholeImage(rolledBack);
+  for (const other of [leader, rolledBack]) kernel.cut(late, other);
+  await agreed(cluster, leader, policyOf("acknowledged"));
+  kernel.cut(leader, rolledBack);
+  cluster.crash(rolledBack);
+  if (removesLog) {
+    cluster.wipe(rolledBack);
+    cluster.restoreImage(rolledBack, copy.data);
+  } else cluster.restoreWhole(rolledBack, copy);
+  kernel.heal(late, rolledBack);
+  cluster.start(rolledBack);
+  await kernel.sleep(20_000);
+  for (const bucket of ["a", "b"]) {
+    const proposal = planeOf(cluster, late).propose(policyOf(bucket), 5_000);
+    if (removesLog) await expect(proposal).rejects.toMatchObject({ slug: "no-leader" });
+    else expect(await proposal).toMatchObject({ ok: true });
+  }
+  cluster.heal();
+  await kernel.sleep(40_000);
+  await voters(cluster, 3);
+  await alike(cluster);
+  return cluster.names.filter((name) => planeOf(cluster, name).state?.policies.has("acknowledged"));
+}
+
+it("one voter of three that goes back with its Raft log can lose an acknowledged change, as the manual warns", () =>
+  inCluster(1, async (cluster) => {
+    expect(await keepersAfterRollback(cluster, { removesLog: false })).toEqual([]);
+  }));
+
+it("the same voter loses no change if the operator removes the Raft log from the copy, and it votes again", () =>
+  inCluster(1, async (cluster) => {
+    expect(await keepersAfterRollback(cluster, { removesLog: true })).toEqual(cluster.names);
+  }));
