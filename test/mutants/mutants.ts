@@ -21,6 +21,7 @@ import { ofThePromises } from "./of-the-promises.ts";
 import { ofTheRaft } from "./of-the-raft.ts";
 import { ofTheRedis } from "./of-the-redis.ts";
 import { ofTheRemovals } from "./of-the-removals.ts";
+import { ofTheReplays } from "./of-the-replays.ts";
 import { NOT_EXPRESSIBLE, ofTheModel, ofTheRules } from "./of-the-rules.ts";
 import { ofTheShares } from "./of-the-shares.ts";
 import { ofTheSnapshots } from "./of-the-snapshots.ts";
@@ -52,6 +53,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...ofTheControl,
   ...ofThePlane,
   ...ofThePromises,
+  ...ofTheReplays,
   ...ofTheLifetime,
   ...ofTheMoves,
   ...ofTheHomes,
