@@ -29,7 +29,7 @@ const REGRESSIONS: readonly string[] = [
   "patched map, a: patch f, b: patch f to null; eu a, eu b, us a",
   "empty stock, a: deliver, b: deliver without a key, c: deliver without a key; eu a, eu b, us a, us c",
   "empty stock, a: deliver, b: sell without a key; us a, sync eu+us+ap, rollback eu, eu a, us b",
-  "flag, a: enable, b: disable; eu a, eu b, us a; truncated logs",
+  "flag, a: enable, b: disable; eu a, eu b, us a, us b; truncated logs",
 ];
 
 const { DUPLICATE_STEPS } = process.env;
