@@ -242,7 +242,7 @@ it("a node without a seat in the Raft group tells watchers what the others do, a
 
 describe("watchers of the configuration, from node to node", () => {
   const REGRESSION_SEEDS = [1];
-  // STARLING_WATCH_SEEDS=4 runs more fresh seeds of each cluster.
+  // STARLING_WATCH_SEEDS=4 runs more seeds of each cluster.
   const seedsOf = (name: string, gate: number): number[] =>
     seedsFor(name, { regression: REGRESSION_SEEDS, gate, all: 1, campaign: process.env.STARLING_WATCH_SEEDS });
 
