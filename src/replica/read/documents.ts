@@ -103,6 +103,8 @@ export class DocumentStore {
   }
 
   #knownOf(key: RowKey): { stable: VersionVector | undefined; levelled: (VersionVector | undefined)[] } {
+    // Nothing is known of an owner that this node may have forgotten in a rollback.
+    if (this.#options.owners.mayBeMore()) return { stable: undefined, levelled: [undefined] };
     const { levelled, stable } = this.#options.pipeline.partition(this.#options.pipeline.place(key).partition);
     return { stable: stable?.vector, levelled: this.#options.owners.others.map(({ id }) => levelled.get(id)) };
   }

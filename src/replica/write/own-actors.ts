@@ -100,6 +100,7 @@ export class OwnActors {
    *  the dot's request again, and all duplicates of that request are here. */
   hasAllHeard(partition: number, dot: Dot): boolean {
     const { levelled, stable } = this.#partitions[partition] ?? {};
+    if (this.mayBeMore()) return false;
     return this.others()?.every(({ node }) => stable?.vector.covers(dot) || levelled?.get(node)?.covers(dot)) ?? false;
   }
 
