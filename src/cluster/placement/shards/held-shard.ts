@@ -211,9 +211,14 @@ export class HeldShard {
     return this.isServing && this.replica.readiness.check().ready;
   }
 
-  /** True if the replica is ready and not degraded. Requests go to a holder that is not fit only if no holder is. */
+  /** True if the replica is ready, and has no part of an atomic batch. */
+  get isWhole(): boolean {
+    return this.isServing && this.replica.readiness.check(true).ready;
+  }
+
+  /** True if the replica is whole and not degraded. Requests go to a holder that is not fit only if no holder is. */
   get isFit(): boolean {
-    return this.isReady && this.replica.degradation === null;
+    return this.isWhole && this.replica.degradation === null;
   }
 
   /** Calls `listener` when this node permanently stops serving the shard. A stream that stayed open would miss all later changes. */

@@ -19,11 +19,6 @@ export interface FeedParts extends Required<Pick<MaterializerParts, "policies" |
   readonly plane: { onChange(listener: () => void): () => void };
 }
 
-/** True if the shard is up to date, and has no partly applied atomic batch. */
-export function mayFeed(held: HeldShard): boolean {
-  return held.isServing && held.replica.readiness.check(true).ready;
-}
-
 /** Builds the rows of one table from one shard of this node, and sends them to a table replica, which may be this node. A `Materializer`
  *  does the work, so the rows are the same as in a table without a home. */
 export class Feed implements TableSink {
@@ -115,7 +110,7 @@ export class Feed implements TableSink {
 
   /** Never rejects. */
   async #send(message: FeedMessage | null): Promise<void> {
-    if (!mayFeed(this.#held)) this.end(`${this.#held.replica.node} is catching up`);
+    if (!this.#held.isWhole) this.end(`${this.#held.replica.node} is catching up`);
     if (message === null) return;
     await this.#sendLock.run(async () => {
       if (!this.#isEnded) await this.#deliver(message).catch((error: unknown) => this.end(reasonOf(error)));

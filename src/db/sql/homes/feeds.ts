@@ -8,7 +8,7 @@ import type { Channel, Message } from "../../../runtime/transport/channels.ts";
 import { encodeBody, parseBody } from "../../../runtime/transport/frames.ts";
 import type { KeptTable } from "../backend.ts";
 import { checkWatermark } from "../watermarks.ts";
-import { Feed, type FeedParts, mayFeed, reasonOf } from "./feed.ts";
+import { Feed, type FeedParts, reasonOf } from "./feed.ts";
 import {
   type Barrier,
   barrierSchema,
@@ -90,7 +90,7 @@ export class Feeds {
     const region = state?.members.get(from)?.region;
     // The rows go into a file on the requesting node, so the holder checks that node's region too.
     const isAllowed = home?.home === held.shard.home && region !== undefined && isInside(home, region);
-    if (!isAllowed || !mayFeed(held)) return channel.refuse("not-ready");
+    if (!isAllowed || !held.isWhole) return channel.refuse("not-ready");
     const request = { table: { ...table, firstShard: home.first }, ...bodyOf(resumeSchema, first) };
     if (request.mark !== null) checkWatermark(request.mark);
     channel.send({});

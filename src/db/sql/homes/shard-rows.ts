@@ -9,7 +9,7 @@ import type { TimedBound } from "../api.ts";
 import type { KeptTable } from "../backend.ts";
 import { tableIsLate } from "../table-state.ts";
 import { seenOf, watermarkFrom } from "../watermarks.ts";
-import { mayFeed, reasonOf } from "./feed.ts";
+import { reasonOf } from "./feed.ts";
 import { errorOf, type FeedMessage } from "./feed-messages.ts";
 import type { FeedSource, Feeds } from "./feeds.ts";
 import type { FeedProgress } from "./progress.ts";
@@ -119,8 +119,7 @@ export class ShardRows {
     const holders = plane.state && holdersOf(plane.state, this.#shard);
     if (!holders?.holds.includes(source.node)) return source.end(`${source.node} holds the shard no more`);
     const held = shards.find(this.#shard.number);
-    const watermark =
-      this.#isStreaming && held?.isFit && mayFeed(held) && watermarkFrom(this.#progress.watermark ?? undefined);
+    const watermark = this.#isStreaming && held?.isFit && watermarkFrom(this.#progress.watermark ?? undefined);
     const missing = watermark && (await held.replica.waitFor(seenOf(watermark) ?? [], 0).catch(() => null));
     if (missing && missing.length === 0) source.end("this node's own copy is ready");
   }
