@@ -30,6 +30,7 @@ const PAUSE_FACTOR = 5;
 const WATERMARK_MS = 5_000;
 const RETRY_MS = 1_000;
 const MOVED_POLL_MS = 100;
+const READY_POLL_MS = 100;
 /** While nodes compare clocks, the time by which records expire may go back by less than this. */
 const SET_BACK_MS = 1_000;
 /** How far the expiry time in the file may lag behind. Records that expired in between are rechecked after each start. */
@@ -64,6 +65,9 @@ export class Materializer implements TableMaterializer {
   readonly #ended: Promise<void>;
   /** True if the rows are a consistent snapshot of all records. */
   isReady = false;
+  isCatchingUp = false;
+  /** False if the replica was not ready when the last changes were taken, or had part of an atomic batch (I17). */
+  #wasWhole = false;
   #isDamaged = false;
   /** True once all records were read. Applying the changes known by then completes the table. */
   #isFilled = false;
@@ -230,6 +234,7 @@ export class Materializer implements TableMaterializer {
     const { replica } = this.#parts;
     const { bucket } = this.table.declaration;
     this.isReady = false;
+    this.isCatchingUp = false;
     this.#isFilled = false;
     this.#lastWatermark = null;
     this.#seen = this.#changes.restart();
@@ -304,9 +309,11 @@ export class Materializer implements TableMaterializer {
   async #applyChanges(file: TableSink): Promise<void> {
     await this.#catchUp(file);
     if (this.#stopped || !this.#changes.reachesBack()) return;
+    if (!this.#wasWhole) return this.#pause(READY_POLL_MS);
     if (this.#stale.size === 0) await this.#writeWatermarkIfDue(file);
     if (!this.isReady) {
       this.isReady = true;
+      this.isCatchingUp = false;
       this.#parts.onChange(this);
     }
     await this.#pause(this.#stale.size > 0 ? RETRY_MS : BATCH_WINDOW_MS);
@@ -319,7 +326,7 @@ export class Materializer implements TableMaterializer {
     let noted = 0;
     for (let isComplete = false; !isComplete; ) {
       noted = this.#noted;
-      const { keys, seen } = await this.#changes.take();
+      const { keys, seen } = await this.#take(file);
       if (!this.#changes.reachesBack()) return; // all records will be read again
       for (const key of keys) this.#stale.set(key.key, key);
       const wanted = batch.size === 0 ? [...this.#stale.values()] : keys;
@@ -339,6 +346,18 @@ export class Materializer implements TableMaterializer {
     }
     await this.#write(file, batch);
     if (this.#stale.size === 0 && !this.#stopped) this.#applied = noted;
+  }
+
+  /** A table keeps applying changes while its replica catches up. But it serves no queries until it has reached a moment at which the
+   *  replica was whole: the replica is ready earlier than the table, which may still have half of an atomic batch then. */
+  #take(file: TableSink): ReturnType<ChangedKeys["take"]> {
+    this.#wasWhole = this.#parts.replica.readiness.check(true).ready;
+    if (!this.#wasWhole && !this.isCatchingUp) {
+      file.tear?.();
+      this.isCatchingUp = true;
+      this.isReady = false;
+    }
+    return this.#changes.take();
   }
 
   /** Reads records, except damaged ones that can't be healed now. */
@@ -401,11 +420,11 @@ export class Materializer implements TableMaterializer {
     await this.#pause(WATERMARK_MS, true);
     if (this.#changes.isWaiting || !this.#changes.reachesBack()) return;
     const noted = this.#noted;
-    const { keys, seen } = await this.#changes.take();
+    const { keys, seen } = await this.#take(file);
     for (const key of keys) this.#stale.set(key.key, key);
     if (this.#stale.size === 0) this.#applied = noted;
     this.#seen = seen;
-    if (keys.length === 0 && !this.#stopped) await this.#writeWatermarkIfDue(file);
+    if (keys.length === 0 && this.#wasWhole && !this.#stopped) await this.#writeWatermarkIfDue(file);
   }
 
   async #writeWatermarkIfDue(file: TableSink): Promise<void> {

@@ -2,6 +2,7 @@ import { InputError } from "../../core/kernel/assert.ts";
 import { areSame } from "../../core/kernel/key-ranges.ts";
 import type { ReplicaApi } from "../../replica/api.ts";
 import { Pace } from "../../runtime/async/pace.ts";
+import { pollUntil } from "../../runtime/async/timeout.ts";
 import type { Env, Timer } from "../../runtime/env/env.ts";
 import { Semaphore } from "../../storage/mutex.ts";
 import { joinLate } from "../consistency/staleness.ts";
@@ -24,7 +25,6 @@ import { Tables, type TablesParts } from "./tables.ts";
 // Runs statements and live queries on the local materialized tables.
 
 export interface QueriesParts extends TablesParts {
-  readonly replica: TablesParts["replica"] & Pick<ReplicaApi, "readiness">;
   readonly engine: Engine | null;
 }
 
@@ -61,7 +61,7 @@ export class Queries {
   }
 
   async run(query: Query): Promise<QueryResult> {
-    this.#mustBeReady();
+    await this.#untilReady(query);
     const run = (): Promise<QueryResult> => this.#withEngine(query, (engine, request) => engine.run(request));
     return query.bound ? this.#runBounded(query, query.bound, run) : run();
   }
@@ -77,13 +77,13 @@ export class Queries {
       if (left.length === 0) break;
       await Promise.all(left.map(async (materializer) => reached.set(materializer, await materializer.reach(bound))));
     }
-    this.#mustBeReady();
+    await this.#untilReady(query);
     return { ...(await run()), late: joinLate([...reached.values()]) };
   }
 
   async subscribe(query: Query): Promise<LiveQuery> {
     const { words } = readStatement(query.sql, query.params);
-    this.#mustBeReady();
+    await this.#untilReady(query);
     const leave = this.#limits.take(query, this.tables());
     const id = ++this.#lastLive;
     let followed: readonly (EngineQuery["tables"][number] & { readonly stop: () => void })[] = [];
@@ -102,7 +102,7 @@ export class Queries {
     };
     const live = new Live({
       env: this.#env,
-      isReady: () => this.#readiness.check(true).ready,
+      isReady: () => this.#readiness.check(true).ready && !this.#awaitsTable(query),
       // The rows that this run can see are those whose changes cause the next one.
       execute: (wake) =>
         this.#withEngine(query, (engine, request) => {
@@ -123,8 +123,18 @@ export class Queries {
     return live;
   }
 
-  #mustBeReady(): void {
-    if (!this.#readiness.check(true).ready) throw catchingUp();
+  /** Refuses at once if the replica is not ready. A table needs a moment longer than its replica, so this waits for the tables. */
+  async #untilReady(query: Query): Promise<void> {
+    const isWhole = (): boolean => this.#readiness.check(true).ready;
+    const areCaughtUp = isWhole() && (await pollUntil(this.#env, () => !this.#awaitsTable(query), READY_TIMEOUT_MS));
+    if (!areCaughtUp || !isWhole()) throw catchingUp();
+  }
+
+  #awaitsTable({ sql, params }: Query): boolean {
+    const names = this.#tables.catchingUp;
+    if (names.length === 0) return false;
+    const { words } = readStatement(sql, params);
+    return names.some((name) => words.has(name));
   }
 
   async stop(): Promise<void> {
@@ -141,7 +151,10 @@ export class Queries {
       .filter((table) => sees(reads, table))
       .map((table) => ({ ...table, ranges: rowsSeen(reads, table) }));
     try {
-      return await execute(this.#engine, { sql, params, tables });
+      const result = await execute(this.#engine, { sql, params, tables });
+      // The statement runs elsewhere, and may have seen rows that were written after the check.
+      if (this.#awaitsTable({ sql, params, reads })) throw catchingUp();
+      return result;
     } catch (error) {
       const missing = error instanceof InputError ? /^no such table: (?:\w+\.)?(\w+)$/.exec(error.message)?.[1] : null;
       if (!(error instanceof InputError) || !missing) throw error;

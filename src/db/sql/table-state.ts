@@ -14,6 +14,8 @@ export interface TableMaterializer extends Omit<TableState, "state"> {
   readonly table: KeptTable;
   /** True if the table may answer queries. */
   readonly isReady: boolean;
+  /** True while the table is not ready only because it has yet to apply what its replica has received while catching up. */
+  readonly isCatchingUp?: boolean;
   /** Called when a record of this node's replica was committed or has expired. */
   note(key: RowKey): void;
   /** Called when the control state has changed. */
@@ -31,7 +33,7 @@ export type OnChange = (materializer: TableMaterializer, keys?: readonly string[
 export interface MaterializerParts {
   readonly replica: Pick<
     ReplicaApi,
-    "changes" | "scan" | "read" | "conflicts" | "buckets" | "owners" | "watermarks" | "summaries"
+    "changes" | "scan" | "read" | "conflicts" | "buckets" | "owners" | "watermarks" | "summaries" | "readiness"
   > & {
     readonly ends: Pick<ExpiredKeys, "nowMs" | "between">;
     /** Brings all records to their place in the file that `TableSink.copy` reads. */

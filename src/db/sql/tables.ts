@@ -75,6 +75,13 @@ export class Tables {
     });
   }
 
+  /** The names of the tables that will answer queries once they have caught up with their replica. */
+  get catchingUp(): readonly string[] {
+    return [...this.#kept].flatMap(([name, { now, before }]) =>
+      !now.isReady && (now.isCatchingUp || before?.isCatchingUp) ? name : [],
+    );
+  }
+
   get statuses(): readonly TableStatus[] {
     return sorted(this.#wanted ?? new Map<string, KeptTable>()).map((wanted) => {
       const { table, version, declaration } = wanted;

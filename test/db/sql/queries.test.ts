@@ -85,3 +85,42 @@ it("a live result stays as it was while copies may bring half a batch, and sends
     await queries.stop();
   });
 });
+
+it("a statement waits until its table has the rest of a batch that the replica has received in parts", async () => {
+  const cluster = new ReplicaCluster(1, ["eu"]);
+  await cluster.kernel.run(async () => {
+    const { replica, node } = await cluster.start("eu");
+    const table = { table: "t", version: 1, declaration: { bucket: "test", columns: [], indexes: [] } };
+    const files = new SimTables(seededRng(1), async () => []);
+    files.isOver = true;
+    const queries = new Queries({
+      replica,
+      engine: {
+        run: async ({ tables }) => ({
+          columns: [],
+          rows: tables.map((one) => files.rowsOf(one).map(({ key }) => key)),
+        }),
+        follow: () => Promise.reject(new Error("nobody asks")),
+        forget: () => {},
+        onDamage: () => {},
+        stop: () => {},
+      },
+      env: node.env,
+      policies: new Policies(() => null),
+      plane: { state: { tables: new Map([["t", table]]) }, onChange: () => () => {} },
+      files,
+    });
+    await cluster.until(() => queries.tables()[0]?.state === "ready", "built");
+    await cluster.kernel.sleep(1_000);
+
+    let isTorn = true;
+    replica.readiness.check = (together) => ({ ready: !(together && isTorn) });
+    await replica.write(put("first half", "v"));
+    await cluster.kernel.sleep(1);
+    await replica.write(put("second half", "v"));
+    isTorn = false;
+    const { rows } = await queries.run({ sql: "SELECT key FROM t", params: [], reads: () => null });
+    expect(rows).toEqual([["first half", "second half"]]);
+    await queries.stop();
+  });
+});
