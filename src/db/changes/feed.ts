@@ -2,11 +2,10 @@ import { compareDots, type Dot, dotKey } from "../../../crdt/index.ts";
 import { concatBytes, toHex, utf8 } from "../../core/kernel/bytes.ts";
 import { isMarkKey, markKey } from "../../core/kernel/device-mark-keys.ts";
 import type { ChangedKeys, FeedPosition, PartitionSeen, ReadResult } from "../../replica/api.ts";
-import { sleep } from "../../runtime/async/sleep.ts";
 import type { Timer } from "../../runtime/env/env.ts";
 import { covers, scanning } from "../../security/auth/covered-keys.ts";
 import type { OpeningPlace, RowKey } from "../../storage/store.ts";
-import { isReadable } from "../consistency/readiness.ts";
+import { mayContinue } from "../consistency/readiness.ts";
 import { HEARTBEAT_MS } from "../event-queue.ts";
 import type { LocalShard } from "../local-shard.ts";
 import { editMarksOf } from "../records/edits/marks.ts";
@@ -35,8 +34,6 @@ const MARKS = { limit: 1_000, maxBytes: 2 ** 20 };
 /** How long this node waits for changes that a reader has already seen at another node. Connected nodes need less. Higher: readers wait
  *  longer for changes during a network partition. Lower: more readers briefly get an older value. */
 const ARRIVAL_MS = 500;
-/** How often a waiting feed checks whether a snapshot transfer has ended. A divisor of HEARTBEAT_MS. */
-const TRANSFER_POLL_MS = 500;
 /** How often a reader whose records don't change gets a new token. With a newer token less must be sent again. */
 const TOKEN_MS = 5 * 60_000;
 
@@ -71,7 +68,7 @@ export interface FeedOptions {
 export type FeedStart = Pick<FeedOptions, "from" | "beforeSnapshot">;
 
 /** Streams one replica's changes to one reader. Each chunk is produced when the reader requests it. The feed ends when its bucket moves to
- *  another home. */
+ *  another home, and when its replica stays behind. */
 export class Feed {
   readonly #local: LocalShard;
   readonly #options: FeedOptions;
@@ -150,10 +147,9 @@ export class Feed {
     else {
       yield from === "now" ? { text: "", after: this.#checkpoint() } : { before: this.#checkpoint(), text: "" };
       await this.#awaitSeenValues();
-      yield* this.#awaitTransfer();
-      yield* this.#olderMark();
+      if (await this.#isWhole()) yield* this.#olderMark();
     }
-    while (!this.#ended) {
+    while (await this.#isWhole()) {
       // A snapshot transfer reports only the rows that it changes. So once a writer's entries have arrived, a device needs all rows again
       // that it believes to be missing a batch.
       const before = this.#writersAhead;
@@ -164,7 +160,6 @@ export class Feed {
       else if (this.#isOutdated) yield* this.#resendConflicts();
       else if (this.#hasChanges) yield* this.#sendChanges();
       else yield* this.#idle();
-      if (this.#isTorn) yield* this.#awaitTransfer();
     }
   }
 
@@ -178,17 +173,11 @@ export class Feed {
     if (ahead.length > 0 && !this.#changes.isLost) await this.#local.replica.waitFor(ahead, ARRIVAL_MS);
   }
 
-  /** An edit and its mark are one atomic write, but a snapshot transfer copies their partitions one after the other. A device that got
-   *  only one of them would show its edit twice, or not at all. Devices that have seen nothing that this node lacks aren't held up. */
-  get #isTorn(): boolean {
-    return this.#missingBatches !== null && !this.#ended && this.#changes.isAhead && !isReadable(this.#local, true);
-  }
-
-  async *#awaitTransfer(): AsyncGenerator<FeedChunk, void> {
-    for (let ms = TRANSFER_POLL_MS; this.#isTorn; ms += TRANSFER_POLL_MS) {
-      await sleep(this.#local.env.timers, TRANSFER_POLL_MS);
-      if (ms % HEARTBEAT_MS === 0) yield { text: "" };
-    }
+  /** Waits until the replica is ready and has no part of an atomic batch, which a token must never split. A device's edit and its mark
+   *  are such a batch, too. False if the feed has ended, as it does if the wait is too long. */
+  async #isWhole(): Promise<boolean> {
+    if (!this.#ended && !(await mayContinue(this.#local, true))) this.end();
+    return !this.#ended;
   }
 
   /** A node that is behind the device's last node may be missing edits of the device. No change would report that. */
@@ -208,9 +197,7 @@ export class Feed {
     // The merged stream of a home treats the first chunk of each shard as the beginning of that shard's snapshot.
     yield { isSnapshot: true, text: "" };
     if (lost) yield { text: lost };
-    yield* this.#awaitTransfer();
-    yield* this.#pages();
-    yield* this.#awaitTransfer();
+    if (await this.#isWhole()) yield* this.#pages();
   }
 
   async *#laterSnapshot(): AsyncGenerator<FeedChunk, void> {
@@ -252,8 +239,12 @@ export class Feed {
       after = next;
     }
     yield* this.#marks();
-    // If records changed meanwhile, the pages are not a consistent snapshot, so the token must follow those changes.
-    if (!this.#hasChanges) yield { text: "", after: this.#checkpoint() };
+    yield* this.#tokenIfUnchanged();
+  }
+
+  /** If records changed while pages were read, the pages are not a consistent snapshot, so the token must follow those changes. */
+  async *#tokenIfUnchanged(): AsyncGenerator<FeedChunk, void> {
+    if ((await this.#isWhole()) && !this.#hasChanges) yield { text: "", after: this.#checkpoint() };
   }
 
   async *#marks(): AsyncGenerator<FeedChunk, void> {
@@ -317,7 +308,7 @@ export class Feed {
       after = next;
     }
     this.#policies = policies;
-    if (!this.#hasChanges) yield { text: "", after: this.#checkpoint() };
+    yield* this.#tokenIfUnchanged();
   }
 
   #checkpoint(reached: FeedPosition = this.#changes.reached): FeedCheckpoint {
@@ -360,7 +351,7 @@ export class Feed {
     await new Promise<void>((resolve) => {
       this.#wake = resolve;
     });
-    if (this.#hasChanges || this.#isOutdated || this.#ended) return;
+    if (this.#hasChanges || this.#isOutdated || !(await this.#isWhole())) return;
     if (this.#local.env.clock.monotonicMs() - this.#checkpointMs >= TOKEN_MS) yield* this.#sendChanges();
     else yield { text: "" };
   }

@@ -207,11 +207,11 @@ export class ShardFeeds {
     const ruleBytes = bytesAtHolder(request.scope.ranges, true);
     if (request.session !== undefined && held.isReady && !(await this.#hasSession(held, request)))
       return channel.refuse("not-ready");
-    if (!held.isReady || this.#isFull(held) || !this.#router.everywhere.streamRoom.fits(ruleBytes))
+    if (!held.isWhole || this.#isFull(held) || !this.#router.everywhere.streamRoom.fits(ruleBytes))
       return channel.refuse("not-ready");
     const from = await this.#resolveStart(held, request.start);
     // During that wait, a holder that has just started may have reached a peer that is ahead of it.
-    if (!held.isReady) return channel.refuse("not-ready");
+    if (!held.isWhole) return channel.refuse("not-ready");
     const chunks = this.#openChunks(held, request, from, ruleBytes);
     const stop = held.onEnd(() => channel.close("the node no longer holds this shard"));
     channel.onEnd = () => chunks.end();

@@ -1,9 +1,14 @@
 import { ProblemError } from "../../core/kernel/problem-error.ts";
 import { sleep } from "../../runtime/async/sleep.ts";
+import { pollUntil } from "../../runtime/async/timeout.ts";
 import { clientAddressOf, urlOf } from "../addresses.ts";
 import type { LocalShard } from "../local-shard.ts";
 
 // The read barrier after a start. A node with old data is missing other nodes' latest writes, so it serves no read until it catches up.
+//
+// A stream outlasts the check at its start: later a peer's link may come up, or snapshots may bring an atomic batch in parts. So a stream
+// passes the barrier again before each part that its reader takes as complete (I17). A stream that its reader can resume calls
+// `mayContinue`, and ends if it may not. Any other stream calls `mustBeReadable`, and fails.
 
 /** Long enough for links to other nodes to come up, and to learn which nodes are down. */
 export const WAIT_MS = 4_000;
@@ -24,14 +29,22 @@ export async function mustBeReadable(local: LocalShard, together = false): Promi
   await untilReadable(local, async () => null, together);
 }
 
-/** Like `mustBeReadable`, for a stream whose start takes time to prepare. A starting node is ready while it reaches no peer, but not once
+/** Waits until a stream may continue. If this returns false, the stream must end, so that its reader resumes at another replica. */
+export function mayContinue(
+  { env, replica }: Pick<LocalShard, "env" | "replica">,
+  together: boolean,
+): Promise<boolean> {
+  return pollUntil(env, () => replica.readiness.check(together).ready, WAIT_MS);
+}
+
+/** Like `mustBeReadable` with `together`, for a stream whose start takes time to prepare. A starting node is ready while it reaches no peer, but not once
  *  a peer's link has come up. If that happens during `prepare`, this function waits and prepares again. Throws 503 `catching-up`. */
 export async function prepareWhileReadable<T>(local: LocalShard, prepare: () => Promise<T>): Promise<T> {
   const untilMs = local.env.clock.monotonicMs() + WAIT_MS;
   for (;;) {
-    await untilReadable(local, async () => null, false, untilMs);
+    await untilReadable(local, async () => null, true, untilMs);
     const prepared = await prepare();
-    if (isReadable(local)) return prepared;
+    if (isReadable(local, true)) return prepared;
   }
 }
 

@@ -1,5 +1,6 @@
 import type { Row } from "../../../crdt/index.ts";
 import { Signal } from "../../runtime/async/signal.ts";
+import { mayContinue } from "../consistency/readiness.ts";
 import { type LocalShard, onRelease } from "../local-shard.ts";
 import { onLeaving } from "../router/bucket-home.ts";
 import { ignoreTransient, Rows } from "../rows/rows.ts";
@@ -29,9 +30,11 @@ export interface RowFeed {
   end(): void;
 }
 
-/** The feed of a shard that this node holds. It ends when the node gives the shard away, or the bucket leaves it. */
+/** The feed of a shard that this node holds. It ends when the node gives the shard away, when the bucket leaves it, or when the
+ *  replica stays behind. A mirror gets one row at a time, so it is promised no atomic batches. */
 export class LocalRowFeed implements RowFeed {
   readonly node: string;
+  readonly #local: LocalShard;
   readonly #batches: AsyncGenerator<RowBatch, undefined>;
   readonly #changed = new Set<string>();
   readonly #stops: (() => void)[] = [];
@@ -43,6 +46,7 @@ export class LocalRowFeed implements RowFeed {
     const rows = new Rows(local);
     const end = (): void => this.end();
     this.node = local.replica.node;
+    this.#local = local;
     this.#batches = this.#read(rows, bucket, prefix);
     const unfollow = rows.follow((changed) => {
       if (changed.bucket !== bucket || !changed.key.startsWith(prefix)) return;
@@ -55,7 +59,7 @@ export class LocalRowFeed implements RowFeed {
   async next(): Promise<RowBatch | null> {
     const read = this.#isEnded ? undefined : await this.#batches.next().catch(ignoreTransient);
     // Drop rows that were read after the feed ended: they may reflect the old home deleting its replica.
-    if (read?.value && !this.#isEnded) return read.value;
+    if (read?.value && (await mayContinue(this.#local, false)) && !this.#isEnded) return read.value;
     this.end();
     return null;
   }

@@ -66,7 +66,7 @@ async function bucketsToExport(
   const { owners } = everywhere.replica;
   const hasHomes = stateWithHomes(everywhere) !== null;
   if (!hasHomes) {
-    await mustBeReadable(everywhere);
+    await mustBeReadable(everywhere, true);
     owners.mustServe(bucket);
   }
   if (bucket === undefined) {
@@ -114,8 +114,7 @@ export const EXPORT_PAGE: ShardOp<z.infer<typeof rangeSchema>, ScanPage> = {
   async run(local, { caller }, { after, ...range }) {
     caller.mustAnyRecord("read", range.bucket);
     const readable = scanning(local.replica, caller.keyRanges("read", range.bucket));
-    // Without homes, all pages come from one replica, and the export has already waited for it.
-    if (stateWithHomes(local)) await mustBeReadable(local);
+    await mustBeReadable(local, true);
     const { rows, next } = await readable.scan(after === undefined ? range : { ...range, after });
     mustLiveHere(local, range.bucket);
     const entries: Entry[] = [];

@@ -34,6 +34,7 @@ async function scene() {
         featureLevel: 3,
         bucketKeys: [],
       }),
+      isWhole: () => true,
       owners: async () => [],
       control: () => ({ state: utf8("{}"), salt: "00", bucketKeys: null }),
       progress: { startedMs: 0, rows: 0, entries: 0, partitionsDone: 0, partitions: 64, storedBytes: 0 },

@@ -1,4 +1,4 @@
-import { expect, test } from "vitest";
+import { expect, test, vi } from "vitest";
 import type { Archive } from "../../../src/cluster/backup/archive/archive.ts";
 import { chainFor } from "../../../src/cluster/backup/archive/chain.ts";
 import type { StoredManifest } from "../../../src/cluster/backup/archive/manifest.ts";
@@ -201,5 +201,49 @@ test("a request begins a backup, a second one joins it, and only administrators 
     expect(one?.id).toBe(two?.id);
     expect(nodesOf(await backups(here, 2))).toEqual(["ap", "us"]);
     expect((await ask({}, { authorization: "Bearer nobody.knows" })).status).toBe(401);
+  });
+});
+
+test("a node whose snapshots were interrupted makes no backup on request", async () => {
+  const here = scene({ everyMs: 86_400_000, historyMs: 2_000 });
+  const { cluster, archive } = here;
+  await cluster.kernel.run(async () => {
+    await allReady(cluster);
+    await backups(here, 1);
+    cluster.cutRegion("us");
+    const items = Array.from({ length: 16 }, (_, at) => ({ action: "put", bucket: "b", key: `k${at}`, value: 1 }));
+    const body = JSON.stringify({ items });
+    await cluster.request("eu", { method: "POST", path: "/v1/batch?atomic", headers: json, body });
+    await cluster.kernel.sleep(20_000);
+    cluster.heal();
+    const hasPart = (): boolean =>
+      cluster
+        .replica("us")
+        .written()
+        .some(({ size }) => size > 0);
+    await cluster.kernel.until(hasPart, 20_000, "us has a part of the batch");
+    cluster.cutRegion("us");
+    expect((await askFor(cluster, {})).status).toBe(202);
+    await cluster.kernel.sleep(30_000);
+    expect(await archive.names()).toHaveLength(1);
+    expect(JSON.stringify(await cluster.getJson("us", "/v1/backup"))).toContain("still catching up");
+  });
+});
+
+test("a backup fails if its node begins to receive snapshots while it stores rows", async () => {
+  const here = scene({ everyMs: 86_400_000 });
+  const { cluster, archive } = here;
+  await cluster.kernel.run(async () => {
+    await allReady(cluster);
+    await backups(here, 1);
+    const replica = cluster.replica("us");
+    vi.spyOn(replica, "probeOwners").mockImplementationOnce(async () => {
+      vi.spyOn(replica.readiness, "check").mockImplementation((together) => ({ ready: !together }));
+      return new Set();
+    });
+    await askFor(cluster, {});
+    await cluster.kernel.sleep(30_000);
+    expect(await archive.names()).toHaveLength(1);
+    expect(JSON.stringify(await cluster.getJson("us", "/v1/backup"))).toContain("still catching up");
   });
 });

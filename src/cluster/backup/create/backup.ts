@@ -9,6 +9,7 @@ import { Unavailable } from "../../../replica/api.ts";
 import { writtenMsOf } from "../../../replica/encryption/envelope.ts";
 import type { RawData, RawRows, RawSnapshot } from "../../../replica/snapshot/raw-data.ts";
 import { nextTurn, sleep } from "../../../runtime/async/sleep.ts";
+import { pollUntil } from "../../../runtime/async/timeout.ts";
 import type { Env } from "../../../runtime/env/env.ts";
 import type { Archive } from "../archive/archive.ts";
 import { type Control, encodeControl } from "../archive/contents.ts";
@@ -26,6 +27,8 @@ const READ_BYTES = 2 ** 20;
 const READ_ENTRIES = 512;
 /** How many attempts a backup gets if the log is truncated while it is being read. */
 const TRIES = 3;
+/** How long a backup waits for a replica that is catching up. */
+const CATCH_UP_MS = 4_000;
 
 /** How far a backup has come. */
 export interface BackupProgress {
@@ -58,6 +61,8 @@ export interface BackupOptions {
   /** Why this backup must be a full one: `before` builds on a damaged file, or a client has requested it. A requested
    *  full backup also stores all chunks again, because their bytes may be damaged. */
   readonly mustBeFull?: "damage" | "request" | undefined;
+  /** True if the replica is ready, and has no part of an atomic batch. */
+  readonly isWhole: () => boolean;
   readonly circumstances: () => BackupMetadata;
   /** Probes the other owners, and reports how much of their writes this node has. */
   readonly owners: () => Promise<Manifest["owners"]>;
@@ -115,15 +120,15 @@ class Backup {
   }
 
   async make(): Promise<StoredManifest> {
-    const { data, archive, env, before, progress, mustBeFull } = this.#options;
+    const { archive, env, before, progress, mustBeFull } = this.#options;
     // Comes first, so that a node without a configuration fails before it reads its data.
     let committed = this.#options.control();
     let control = await this.#putControl(committed);
-    const parts = await this.#begin(await data.moment());
+    const parts = await this.#begin(await this.#wholeMoment());
     for (const part of parts) if (part.rowsAt) part.from = commonOf(part.from, part.rowsAt);
     // Probe right before the moment that is backed up: a network partition may begin or end while files are stored.
     const owners = await this.#options.owners();
-    const now = await data.moment();
+    const now = await this.#wholeMoment();
     const atMs = Math.floor(env.clock.wallMs());
     // Storing the rows may take long, and a restore must know where buckets lived at the time of the backup.
     const later = this.#options.control();
@@ -169,6 +174,17 @@ class Backup {
     await this.#step([]);
     // Read the manifest back: a backup only counts if it can be read.
     return archive.manifest(await archive.putManifest(manifest));
+  }
+
+  /** A restore takes a backup for the whole data, so a replica with only part of it makes none (I17). */
+  async #wholeMoment(): Promise<readonly RawSnapshot[]> {
+    const { data, env, isWhole } = this.#options;
+    const moment = (await pollUntil(env, isWhole, CATCH_UP_MS)) ? await data.moment() : null;
+    if (moment && isWhole()) return moment;
+    throw new Unavailable(
+      "catching-up",
+      "this node is still catching up with its peers: use another node, or retry later",
+    );
   }
 
   /** Shards reuse the previous backup's configuration file, to save uploads. A full backup stores it again, in case it was lost. */

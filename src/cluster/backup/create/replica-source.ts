@@ -44,6 +44,7 @@ const STUCK_MS = 30_000;
 /** What backups need to know of one replica. */
 export function optionsOf(parts: ReplicaParts): BackupSchedulerOptions {
   const { config, env, replica, store, chunks, bucketKeys, shard } = parts;
+  const isWhole = (): boolean => replica.readiness.check(true).ready;
   return {
     config,
     env,
@@ -55,7 +56,8 @@ export function optionsOf(parts: ReplicaParts): BackupSchedulerOptions {
     logBytes: async () => (await store.logSize()).bytes,
     logMaxBytes: () => replica.logMaxBytes,
     nodes: () => replica.owners.all.map(({ id }) => id),
-    isFit: () => parts.plane.state !== null && replica.owners.notServing === null && replica.readiness.check().ready,
+    isWhole,
+    isFit: () => parts.plane.state !== null && isWhole(),
     isClockSuspect: () => replica.status().clock.suspect,
     circumstances: () => metadataOf(parts),
     owners: () => probeOwners(parts),

@@ -77,7 +77,7 @@ export interface RunRequest {
   readonly newest?: NewestBackup | null | undefined;
 }
 
-export interface RunOptions extends Pick<BackupOptions, "circumstances" | "owners" | "control"> {
+export interface RunOptions extends Pick<BackupOptions, "isWhole" | "circumstances" | "owners" | "control"> {
   readonly config: Pick<Config, "settings" | "cluster">;
   readonly env: Env & { readonly archives: Archives };
   /** Absent for the data that every node holds. */

@@ -50,7 +50,7 @@ export class ShardBackups {
     const backups = new BackupScheduler({
       ...optionsOf({ config, env, plane, replica, store, bucketKeys, chunks, shard }),
       isFit: () => {
-        if (!held.isReady) return false;
+        if (!held.isWhole) return false;
         completedMs ??= env.clock.wallMs();
         return true;
       },
