@@ -2,6 +2,7 @@
 
 import type { Mutant } from "./mutant.ts";
 import { ofTheControl } from "./of-the-control.ts";
+import { ofTheDerived } from "./of-the-derived.ts";
 import { ofTheDevices } from "./of-the-devices.ts";
 import { ofTheDocuments } from "./of-the-documents.ts";
 import { ofTheDriver } from "./of-the-driver.ts";
@@ -58,6 +59,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...ofTheMoves,
   ...ofTheHomes,
   ...ofTheObjects,
+  ...ofTheDerived,
   ...ofTheDevices,
   ...ofTheRemovals,
   ...ofTheFolds,
