@@ -29,6 +29,8 @@ export interface Written {
   readonly afterBits: bigint;
   /** Nodes that ever had it durable, and since when. */
   readonly everAt: Map<string, number>;
+  /** A node other than its author has applied it as a log entry, and not as a part of a snapshot. */
+  isInPeerLog: boolean;
   /** No disk has it since a disk went back: it, and what it removed, may be gone or not. */
   lost: boolean;
   /** The nodes that lost their copy of it, each with the time of the first loss. */

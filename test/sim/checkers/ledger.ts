@@ -207,6 +207,7 @@ export class Ledger implements DiskObserver {
     setSeq(disk.vectors, partition, actor, last);
     this.#noteApplied(node, disk, write);
     disk.log.add(write);
+    if (node !== write.node) write.isInPeerLog = true;
     disk.lastPos = pos;
     return write;
   }
@@ -260,6 +261,7 @@ export class Ledger implements DiskObserver {
       here: this.#appliedAt(disk, id),
       afterBits: (disk.appliedBits.get(id) ?? 0n) | bitOf({ index: siblings.length }),
       everAt: new Map(),
+      isInPeerLog: false,
       lost: false,
       lostAt: new Map(),
     };

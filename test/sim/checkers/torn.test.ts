@@ -6,7 +6,7 @@ const [eu, us] = ["eu", "us"].map((name) => makeActorId(parseNodeId(name), 1_000
 /** @param ever nodes that had it once */
 const write = (key: string, actor: typeof eu, lost: boolean, ever = ["eu"]) => {
   const everAt = new Map(ever.map((node) => [node, 0]));
-  return { key: { bucket: "b", key }, entry: { actor }, lost, everAt };
+  return { key: { bucket: "b", key }, entry: { actor }, lost, everAt, isInPeerLog: ever.length > 1 };
 };
 const MOVE = [
   { name: "move", key: "from", by: -5 },
@@ -33,6 +33,13 @@ it("a batch that was lost whole must not come back by half", () => {
       { ...write("to", eu, true), here: true },
     ]),
   ).toBe(0);
+});
+
+it("a lost batch may come back by half from the snapshot of one partition, but not from a log", () => {
+  const from = { ...write("from", eu, true), here: false };
+  const to = { ...write("to", eu, true, ["eu", "ap"]), here: true };
+  expect(left([from, { ...to, isInPeerLog: false }])).toBe(5);
+  expect(left([from, to])).toBe(0);
 });
 
 it("what is lost of one copy of a batch excuses nothing of the other", () => {

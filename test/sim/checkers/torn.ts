@@ -7,7 +7,9 @@ export interface Part {
   readonly by: number;
 }
 
-type Write = Pick<Written, "key" | "lost" | "everAt"> & { readonly entry: Pick<Written["entry"], "actor"> };
+type Write = Pick<Written, "key" | "lost" | "everAt" | "isInPeerLog"> & {
+  readonly entry: Pick<Written["entry"], "actor">;
+};
 
 interface Disks<T extends Write> {
   readonly byTag: ReadonlyMap<string, readonly T[]>;
@@ -34,8 +36,11 @@ function leftOf<T extends Write>(parts: readonly Part[], applied: ReadonlySet<T>
   const here = parts.flatMap(writesOf).filter(isHere);
   // A batch that was taken at two nodes was written twice: what is here must lack what was written with it. Where both were lost with
   // the disk of their node, and one came back from what another node had held, the other must have come back with it.
+  // But a snapshot has only one partition, and its source may lose the others before they are copied.
+  const mayBeAlone = ({ lost, everAt, isInPeerLog }: T): boolean => !lost || (everAt.size > 1 && !isInPeerLog);
   const isLost = (write: T): boolean =>
-    write.lost && here.some(({ entry, lost }) => entry.actor === write.entry.actor && (!lost || write.everAt.size > 1));
+    write.lost &&
+    here.some((part) => part.entry.actor === write.entry.actor && (mayBeAlone(part) || write.everAt.size > 1));
   const missing = parts.filter((part) => !writesOf(part).some(isHere));
   const lost = missing.flatMap((part) => writesOf(part).find(isLost) ?? []);
   if (lost.length < missing.length) return { sum: 0, lost: [] };
