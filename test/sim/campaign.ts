@@ -3,10 +3,9 @@ import { cpuUsage, hrtime } from "node:process";
 import { parseArgs } from "node:util";
 import { addExcuses, type ExcuseCounts, excusesText } from "./checkers/excuses.ts";
 import { PROMISES, type PromiseName } from "./customers.ts";
-import { HOME_FAULTS } from "./home-plan.ts";
 import { MIX_NAMES } from "./mixes.ts";
 import type { Fault, Plan, PlanOptions } from "./plan.ts";
-import { FAULTS } from "./plan.ts";
+import { ALL_FAULTS } from "./plan.ts";
 import { shrink } from "./shrink.ts";
 import type { SimResult } from "./simulate.ts";
 import { simulate } from "./simulate.ts";
@@ -14,7 +13,7 @@ import { simulate } from "./simulate.ts";
 const HELP = `Simulates whole clusters under faults, and checks them.
   npm run -s sim -- --seeds 1..200 [--json]     many seeds; exit code 1 if one fails
   npm run -s sim -- --seed 42 [--trace]         one seed; --trace prints the last events of each node
-      --mix NAME                                the options of a mix: ${MIX_NAMES.join(", ")}
+      --mix NAME                                the options of a mix; any other option overrides them
       --nodes N --regions N --hours H           instead of what the seed draws
       --clients N --until-ms N                  likewise; as a shrunk failure is replayed
       --faults a,b                              these, or none, instead of those that the seed draws
@@ -24,10 +23,12 @@ const HELP = `Simulates whole clusters under faults, and checks them.
       --secured yes|no                          with tokens and encrypted gossip, as every fifth seed is
       --promises a,b                            customers who rely on these, on all, or on none
       --homes yes|no                            with the clients' buckets in a home, as half of the seeds have them
+      --copies N                                the home has N copies in each of its regions
       --moves yes|no|reshard                    with a home and moves of the clients' bucket, as a quarter of the seeds
       --past-runs N                             the cluster has had N runs before, as one in seven seeds has thousands
       --small                                   some seconds instead of ten minutes
-  npm run -s sim -- --seed 42 --trace FILE      writes every event as a line of JSON: {ms, node, kind, detail}`;
+  npm run -s sim -- --seed 42 --trace FILE      writes every event as a line of JSON: {ms, node, kind, detail}
+Mixes: ${MIX_NAMES.join(", ")}`;
 
 /** Runs what the arguments ask for and prints lines whose form is a contract: scripts read them.
  *  Returns the exit code: 1 if a seed failed, 2 for arguments that make no sense. */
@@ -107,6 +108,7 @@ function parse(args: readonly string[]): Asked | string {
     secured: text,
     promises: text,
     homes: text,
+    copies: text,
     moves: text,
     "past-runs": text,
     small: flag,
@@ -135,6 +137,7 @@ function parse(args: readonly string[]): Asked | string {
       ...(heartbeat !== undefined && { heartbeatMs: within("heartbeat-ms", heartbeat, 100, 60_000) }),
       ...(values.secured !== undefined && { secured: isYes("secured", values.secured) }),
       ...(values.homes !== undefined && { homes: isYes("homes", values.homes) }),
+      ...(values.copies !== undefined && { copies: within("copies", values.copies, 1, 9) }),
       ...(values.moves !== undefined && {
         moves: values.moves === "reshard" ? ("reshard" as const) : isYes("moves", values.moves),
       }),
@@ -160,7 +163,7 @@ function withTraceValue(args: readonly string[]): string[] {
 
 function faultsOf(text: string): Fault[] {
   if (text === "none") return [];
-  return text.split(",").map((name) => known("faults", "fault", [...FAULTS, ...HOME_FAULTS], name));
+  return text.split(",").map((name) => known("faults", "fault", ALL_FAULTS, name));
 }
 
 function promisesOf(text: string): readonly PromiseName[] {

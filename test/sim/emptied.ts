@@ -78,11 +78,16 @@ export async function emptyBetweenCuts(
 
 /** Starts a node that only clients reach for so long. */
 export async function startApart(cluster: SimCluster, name: string, ms: number): Promise<void> {
-  const { kernel, names } = cluster;
-  const others = names.filter((other) => other !== name);
-  kernel.note("fault", "old-directory", name);
-  for (const other of others) kernel.cut(name, other);
+  cluster.kernel.note("fault", "old-directory", name);
+  const isolation = isolate(cluster, name, ms);
   cluster.start(name);
+  await isolation;
+}
+
+/** For so long, only clients reach this node. */
+export async function isolate({ kernel, names }: SimCluster, name: string, ms: number): Promise<void> {
+  const others = names.filter((other) => other !== name);
+  for (const other of others) kernel.cut(name, other);
   await kernel.sleep(ms);
   for (const other of others) kernel.heal(name, other);
 }

@@ -1,17 +1,19 @@
 import { assertNever } from "../../src/core/kernel/assert.ts";
 import type { Rng } from "../../src/core/kernel/rng.ts";
 import type { Move } from "../../src/core/metadata/moves.ts";
+import { type AimedFault, Aims, INSTANT_FAULTS, isAimed } from "./aimed-faults.ts";
 import type { SimCluster } from "./cluster.ts";
 import { Departures } from "./departures.ts";
 import type { SimDisk } from "./disk.ts";
 import { DiskTrouble } from "./disk-faults.ts";
-import { emptyBetweenCuts, emptyDirectory, startApart } from "./emptied.ts";
+import { emptyBetweenCuts, emptyDirectory, isolate, startApart } from "./emptied.ts";
 import { HolderTrouble } from "./holder-faults.ts";
 import { EVERYONE } from "./links.ts";
 import { AIMED } from "./move-plan.ts";
 import type { Fault, Plan } from "./plan.ts";
 import { QuotaTrouble } from "./quota-faults.ts";
 import type { Replicas } from "./replicas.ts";
+import { Upgrade } from "./upgrade.ts";
 import { pick } from "./workload.ts";
 
 /** How long a machine stays down, a cut lasts, and so on: mostly short, sometimes long. */
@@ -46,7 +48,10 @@ const TOLD_OTHERWISE: ReadonlySet<Fault> = new Set([
   "holders",
   "lost-mover",
   "old-directory",
+  "upgrade",
 ]);
+
+const NEEDING_GROUP: readonly Fault[] = ["leave", "remove", "upgrade"];
 
 const ON_FILES = {
   rollback: "rollBack",
@@ -75,6 +80,8 @@ export class Trouble {
   #wrongClock: Promise<void> | null = null;
   readonly #departures: Departures;
   readonly #quota: QuotaTrouble;
+  #aims: Aims | null = null;
+  #upgrade: Upgrade | null = null;
   #faults: Plan["faults"] = new Map();
   #lostMover: Promise<void> | null = null;
   /** No fault of a random length lasts longer. */
@@ -93,12 +100,22 @@ export class Trouble {
     for (const { ledger } of replicas.all) ledger.onCommitting = (node) => this.#onCommitting(node);
   }
 
+  /** To be called before the first node starts. */
+  prepare({ faults }: Plan): void {
+    const instant = INSTANT_FAULTS.filter((fault) => faults.has(fault));
+    if ([...faults.keys()].some(isAimed)) this.#aims = new Aims(this.#cluster, this.#replicas, this.#rng, instant);
+    if (faults.has("upgrade")) this.#upgrade = new Upgrade(this.#cluster, this.#rng);
+  }
+
   start({ faults, historyMs, pace, moves, small }: Plan): void {
     if (moves && small) this.#longestMs = BRIEF_MS;
     this.#faults = faults;
-    if (moves && faults.has("rollback")) for (const name of this.#cluster.names) this.#disks.takeImages(name);
+    if ((moves || this.#aims) && faults.has("rollback"))
+      for (const name of this.#cluster.names) this.#disks.takeImages(name);
     this.#awayMs = AWAY_HISTORIES * historyMs + AWAY_HEARTBEATS * pace.heartbeatMs;
-    for (const [fault, everyMs] of faults) void this.#repeat(fault, everyMs);
+    for (const [fault, everyMs] of faults)
+      if (fault === "upgrade") void this.#upgrade?.run(everyMs, (name) => this.#strike("restart", name));
+      else void this.#repeat(fault, everyMs);
   }
 
   /** Lets one of the seed's faults happen now, at this node or at any. */
@@ -119,9 +136,9 @@ export class Trouble {
     };
   }
 
-  /** Moves and departures need the Raft group, so only one node of such a run loses its log, or is removed. */
+  /** Moves, departures and upgrades need the Raft group, so only one node of such a run loses its log, or is removed. */
   #mayLoseLog(): boolean {
-    const needsGroup = this.#replicas.moves !== null || this.#faults.has("leave") || this.#faults.has("remove");
+    const needsGroup = this.#replicas.moves !== null || NEEDING_GROUP.some((fault) => this.#faults.has(fault));
     return !needsGroup || this.#lostLogs++ === 0;
   }
 
@@ -164,6 +181,7 @@ export class Trouble {
 
   /** To be called when all nodes are up again: takes back the settings that faults have changed. */
   async undo(withinMs: number): Promise<void> {
+    await this.#upgrade?.end(withinMs);
     await this.#quota.end(withinMs);
     if (this.#lostMover) await this.#holders.resumeSteward(withinMs);
   }
@@ -184,11 +202,21 @@ export class Trouble {
     for (;;) {
       await this.#cluster.kernel.sleep(1 + this.#rng.unit() * 2 * everyMs);
       if (this.#isOver) return;
-      await this.#strike(fault);
+      await (isAimed(fault) ? this.#strikeAtEvent(fault) : this.#strike(fault));
     }
   }
 
-  async #strike(fault: Fault, name = pick(this.#cluster.names, this.#rng)): Promise<void> {
+  async #strikeAtEvent(aim: AimedFault): Promise<void> {
+    const hit = await this.#aims?.next(aim);
+    if (!hit || this.#isOver) return;
+    const { fault, node } = hit;
+    this.#cluster.kernel.note("fault", `${aim} ${fault}`, node);
+    if (fault === "cut") return isolate(this.#cluster, node, this.#between(CUT_MS));
+    if (fault !== "emptied") return this.#strike(fault, node);
+    if (this.#mayLoseLog()) await this.#empty(node, true);
+  }
+
+  async #strike(fault: Exclude<Fault, AimedFault>, name = pick(this.#cluster.names, this.#rng)): Promise<void> {
     if (!TOLD_OTHERWISE.has(fault)) this.#cluster.kernel.note("fault", fault, fault === "noise" ? undefined : name);
     switch (fault) {
       case "noise":
@@ -204,6 +232,8 @@ export class Trouble {
         return this.#reset();
       case "limits":
         return; // in what clients write
+      case "upgrade":
+        return; // once, from the start
       case "lost-mover":
       case "old-directory":
         return; // when a move begins or ends
@@ -267,11 +297,11 @@ export class Trouble {
     }
   }
 
-  async #empty(name: string): Promise<void> {
+  async #empty(name: string, isAtOnce = this.#rng.below(2) === 0): Promise<void> {
     const empty = (): void => {
       if (!this.#disks.isLastSound(name)) emptyDirectory(this.#cluster, this.#replicas, name);
     };
-    if (this.#rng.below(2) === 0) empty();
+    if (isAtOnce) empty();
     else await emptyBetweenCuts(this.#cluster, name, { rng: this.#rng, empty, isOver: () => this.#isOver });
     return this.revive(name);
   }

@@ -13,8 +13,8 @@ export const HOME = "home";
 /** The most that a home takes as a number for one region. */
 const COPIES_MAX = 9;
 
-/** Trouble that only a cluster with a home can have. No seed draws `absent-holder`, because it makes a run twice as long, and only seeds with moves draw
- *  the last four. */
+/** Trouble that only a cluster with a home can have. Only a mix has `absent-holder`, because it makes a run twice as long, and only seeds with
+ *  moves draw the last four. */
 export const HOME_FAULTS = [
   "holders",
   "emptied-shard",

@@ -55,7 +55,7 @@ const STRAINS: readonly (readonly Fault[])[] = [
 const FOR_LOST_MOVER = { nodes: 3, regions: 1, shards: 2, copies: 2, faults: ["lost-mover"], strains: [] } as const;
 
 /** These can be aimed at a moment of a move, also while the same fault goes on elsewhere. */
-export const AIMED: readonly Fault[] = [
+export const AIMED = [
   "cut",
   "one-way",
   "reset",
@@ -66,7 +66,7 @@ export const AIMED: readonly Fault[] = [
   "rollback",
   "fsync",
   "emptied-shard",
-];
+] as const;
 
 /** Null for half of the seeds with a home, unless told. */
 export function drawMoveOutline(

@@ -2,11 +2,12 @@ import type { Layout } from "../../crdt/index.ts";
 import type { ProfileName } from "../../gossip/swim/profile.ts";
 import { type Rng, seededRng, shuffle } from "../../src/core/kernel/rng.ts";
 import { LAYOUT } from "../../src/replica/replica.ts";
+import { AIMED_FAULTS, type AimedFault, isAimed } from "./aimed-faults.ts";
 import type { Habits } from "./client.ts";
 import type { NodeSpec } from "./cluster.ts";
 import { THREE_REGIONS } from "./cluster.ts";
 import { PROMISES, type PromiseName } from "./customers.ts";
-import { drawHome, drawOutline, type HOME_FAULTS, type HomePlan } from "./home-plan.ts";
+import { drawHome, drawOutline, HOME_FAULTS, type HomePlan } from "./home-plan.ts";
 import { type MixName, withMix } from "./mixes.ts";
 import { drawMoveOutline, drawMoves, type MoveOutline, type MovePlan } from "./move-plan.ts";
 import { drawNear } from "./near-limits.ts";
@@ -39,12 +40,15 @@ export const FAULTS = [
   "leave",
   "remove",
 ] as const;
-export type Fault = (typeof FAULTS)[number] | (typeof HOME_FAULTS)[number];
+export type Fault = (typeof FAULTS)[number] | (typeof HOME_FAULTS)[number] | AimedFault | "upgrade";
+/** With those that only seeds with a home, or only mixes, have. */
+export const ALL_FAULTS: readonly Fault[] = [...FAULTS, ...HOME_FAULTS, ...AIMED_FAULTS, "upgrade"];
 
 /** Everything that a seed decides before its run begins. */
 export interface Plan {
   readonly seed: number;
   readonly small: boolean;
+  readonly mix: MixName | undefined;
   readonly nodes: readonly NodeSpec[];
   readonly keys: readonly HotKey[];
   readonly clients: readonly { readonly home: string; readonly habits: Habits }[];
@@ -115,6 +119,8 @@ export interface PlanOptions {
   readonly promises?: readonly PromiseName[];
   /** Half of the seeds have a home, unless told. */
   readonly homes?: boolean;
+  /** In each region of the home. */
+  readonly copies?: number;
   /** In half of the seeds with a home the clients' bucket moves, unless told. True gives each seed a home. */
   readonly moves?: boolean | "reshard";
   /** One in seven seeds has thousands, unless told. */
@@ -143,6 +149,8 @@ const PERSONS_AT = 3;
 const LONG_HISTORY_MS = 24 * 3_600_000;
 /** In a run, on average: the first one soon, so that there are writes on both sides. */
 const AWAY_TIMES = 8;
+/** At most, on average: an aimed fault also waits for its event, and for the node to be back. */
+const AIMED_TIMES = 12;
 /** A change of holders is over within a second or two, and some faults show only when changes follow each other. */
 const HOLDERS_MORE = 2;
 /** Each shard has links of its own, so a second with a home costs more. */
@@ -186,24 +194,19 @@ export function drawPlan(given: PlanOptions): Plan {
   const drawnPace = isBrief ? BRIEF_PACE : drawPace(rng, small, nodes.length);
   const pace = { ...drawnPace, heartbeatMs: options.heartbeatMs ?? drawnPace.heartbeatMs };
   const { near, keys } = chosen.includes("limits") ? drawNear(rng) : { near: null, keys: [] };
-  const home = outline && drawHome(options.seed, outline, nodes, promises);
+  const { copies } = options;
+  const home = outline && drawHome(options.seed, { ...outline, ...(copies && { copies }) }, nodes, promises);
   return {
     seed: options.seed,
     small,
+    mix: options.mix,
     nodes,
     keys: [...drawKeys(rng), ...keys],
     near,
     clients,
     hours: small ? smallHours(nodes.length) : drawHours(rng, busyMs, clients),
     busyMs: Math.min(busyMs, options.untilMs ?? busyMs),
-    faults: new Map(
-      chosen.map((fault) => [
-        fault,
-        busyMs /
-          (isAway(fault) ? AWAY_TIMES : 1 + rng.below(isBrief ? 2 : 8)) /
-          (fault === "holders" && !isBrief ? HOLDERS_MORE : 1),
-      ]),
-    ),
+    faults: new Map(chosen.map((fault) => [fault, drawEveryMs(rng, fault, busyMs, isBrief)])),
     // Few and small: what else costs is to hash and save what is empty. Now and then the real one.
     layout: rng.below(isBrief ? 200 : 40) === 0 ? LAYOUT : { partitionBits: rng.below(4), leafBits: 1 + rng.below(4) },
     pace,
@@ -217,6 +220,13 @@ export function drawPlan(given: PlanOptions): Plan {
     moves: ofMoves && home && drawMoves(ofMoves, home),
     pastRuns: options.pastRuns ?? (options.seed % OLD_EACH === OLD_AT ? 2_000 + (options.seed % 1_000) : 0),
   };
+}
+
+function drawEveryMs(rng: Rng, fault: Fault, busyMs: number, isBrief: boolean): number {
+  if (fault === "upgrade") return busyMs;
+  if (isAimed(fault)) return busyMs / AIMED_TIMES;
+  const times = isAway(fault) ? AWAY_TIMES : 1 + rng.below(isBrief ? 2 : 8);
+  return busyMs / times / (fault === "holders" && !isBrief ? HOLDERS_MORE : 1);
 }
 
 function strainOf({ seed, promises, faults }: PlanOptions): (typeof STRAINS)[number] | undefined {

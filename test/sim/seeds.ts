@@ -1,5 +1,6 @@
 import { describe, it } from "vitest";
 import { seedsFor } from "../seed.ts";
+import { MIX_NAMES, type MixName } from "./mixes.ts";
 import { simulate } from "./simulate.ts";
 
 // A new kind of fault changes what every seed draws, so a seed repeats its failure only until the simulator's plan
@@ -30,16 +31,24 @@ const SMALL_SEEDS = seedsFor("simulator", {
  *  CPU time, small seeds find more planted bugs. Long ones are for what takes long to grow. */
 const LONG_SEEDS = seedsFor("simulator, long", { gate: 0, all: 1, campaign: process.env.SIM_LONG_SEEDS });
 
+/** More: SIM_MIX_SEEDS=100 npx vitest run test/sim/seeds -t "of the mix" */
+const MIX_CASES = MIX_NAMES.flatMap((mix) => {
+  const seeds = seedsFor(`simulator, ${mix}`, { gate: 1, all: 4, campaign: process.env.SIM_MIX_SEEDS });
+  return seeds.map((seed) => ({ seed, small: true, mix }));
+});
+
 const TIMEOUT_MS = 600_000;
 
 export interface Case {
   readonly seed: number;
   readonly small: boolean;
+  readonly mix?: MixName;
 }
 
 const CASES: readonly Case[] = [
   ...SMALL_SEEDS.map((seed) => ({ seed, small: true })),
   ...LONG_SEEDS.map((seed) => ({ seed, small: false })),
+  ...MIX_CASES,
 ];
 
 /** Every second case, so that two files, and with them two workers, share the seeds. */
@@ -49,10 +58,13 @@ export function halfOfCases(half: 0 | 1): Case[] {
 
 export function describeSeeds(cases: readonly Case[]): void {
   describe("nodes converge, lose and resurrect nothing, and agree with the naive twin", () => {
-    for (const { seed, small } of cases)
-      it(`${small ? "small" : "long"} seed ${seed}`, { timeout: TIMEOUT_MS }, async () => {
-        const result = await simulate({ seed, small });
+    for (const options of cases) {
+      const { seed, small, mix } = options;
+      const name = `${small ? "small" : "long"} seed ${seed}${mix ? ` of the mix ${mix}` : ""}`;
+      it(name, { timeout: TIMEOUT_MS }, async () => {
+        const result = await simulate(options);
         if (!result.ok) throw new Error(result.report());
       });
+    }
   });
 }

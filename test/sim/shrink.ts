@@ -51,10 +51,11 @@ type Pinned = PlanOptions & {
 /** Asks for what the seed draws anyway: the same run, of which single parts can now be taken away. */
 export function pin(
   options: PlanOptions,
-  { nodes, clients, faults, busyMs, isSecured, promises, home, moves }: Outcome["plan"],
+  { mix, nodes, clients, faults, busyMs, isSecured, promises, home, moves }: Outcome["plan"],
 ): Pinned {
   const untilMs = Math.ceil(busyMs);
   const drawn = {
+    ...(mix && { mix }),
     nodes: nodes.length,
     clients: clients.length,
     faults: [...faults.keys()],
@@ -188,6 +189,7 @@ export function commandOf({ seed, small, ...options }: PlanOptions): string {
     secured: secured === undefined ? undefined : secured ? "yes" : "no",
     promises: promises && (promises.join(",") || "none"),
     homes: homes === undefined ? undefined : homes ? "yes" : "no",
+    copies: options.copies,
     moves: typeof moves !== "boolean" ? moves : moves ? "yes" : "no",
     "past-runs": options.pastRuns,
     "until-ms": untilMs,

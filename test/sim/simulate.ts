@@ -185,6 +185,7 @@ class Run {
     const { kernel } = this.#cluster;
     const rng = seededRng(this.#plan.seed + 0x5eed);
     const trouble = new Trouble(this.#cluster, this.#replicas, rng.fork());
+    trouble.prepare(this.#plan);
     this.#cluster.onNodeFailed = (name, reason) => {
       if (!trouble.mayStop(name)) this.#violations.add("nodes go on", `${name} stopped by itself: ${reason}`);
       void trouble.revive(name);
