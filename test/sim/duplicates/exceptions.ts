@@ -4,8 +4,8 @@ import { NODES } from "./histories.ts";
 import { assignsAt, factOf, successorsOf, type Write } from "./oracle.ts";
 import { COUNT, START } from "./subjects.ts";
 
-// The known results that the oracle doesn't allow. docs/concepts/reliability.md, Exceptions, names each of them. Nodes
-// must converge in these cases, too.
+// The known results that the oracle doesn't allow. Nodes must converge in these cases, too. The manual names each
+// of them (docs/concepts/reliability.md, Exceptions).
 
 export interface Exception {
   readonly name: string;
@@ -89,6 +89,28 @@ export const EXCEPTIONS: readonly Exception[] = [
       if (subject.type === "counter") return schedule.names[0] === CREATOR && surplus.join() === `${COUNT}=${START}`;
       const isOfChange = (fact: string): boolean => changes.some(({ name }) => fact === `${COUNT}=${name}`);
       return subject.type === "stock" && first?.nodes.length === NODES.length && surplus.every(isOfChange);
+    },
+  },
+  {
+    name: "a rolled-back node repeats its own deleted increment",
+    reason:
+      "The node rewrites the older sums of the run that had accepted the increment first. That run then doesn't look " +
+      "deleted, so the delete isn't applied to the duplicate. This too needs a rollback and a network partition.",
+    example: "counter, a: increment, b: delete; eu a, sync eu+us, rollback eu, eu a, us b",
+    excuses: ({ one: { subject, history, requests, schedule }, writes, missing, surplus }) => {
+      if (subject.type !== "counter" || history.events[1]?.kind !== "rollback" || schedule.names[0] !== CREATOR)
+        return false;
+      const repeated = requests.filter(
+        (_, at) => history.acceptances.filter(({ node, request }) => node === 0 && request === at).length === 2,
+      );
+      const deleted = writes.filter(
+        ({ name, seenBy }) =>
+          repeated.some((request) => request.name === name) &&
+          seenBy.flat().some(({ operation }) => operation.removes === "all"),
+      );
+      // The previous exception's sums may return with it.
+      const [fact, ...others] = surplus.filter((other) => other !== `${COUNT}=${START}`);
+      return missing.length + others.length === 0 && deleted.some(({ name }) => fact === `${COUNT}=${name}`);
     },
   },
 ];
