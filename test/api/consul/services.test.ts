@@ -122,7 +122,8 @@ describe("lists", () => {
         await c.kernel.sleep(20_000);
         c.crash("eu1", "machine");
         const before = writes(c);
-        await c.kernel.sleep(5_000);
+        // Gossip probes in random order, and takes up to about 5 s. Then the other nodes must be heard once more.
+        await c.kernel.sleep(8_000);
         for (const node of c.names.slice(1))
           expect([await passing(c, node, "web", "&dc=eu"), await passing(c, node, "only", "&dc=eu")], node).toEqual([
             ["web-2"],

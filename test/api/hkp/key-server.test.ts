@@ -129,12 +129,17 @@ it("a node that starts with old or no data never says that an existing key is mi
       if (isEmptied) c.wipe("ap");
       c.start("ap");
       await c.kernel.until(() => c.member("ap").running !== null, 20_000);
-      expect(c.replica("ap").readiness.check().ready).toBe(false);
-      expect((await get(c, "ap")).status).toBe(200);
+      const isReady = (): boolean => c.replica("ap").readiness.check().ready;
+      expect(isReady()).toBe(false);
+      // An emptied node serves nothing until it has the agreed state and the data.
+      const statuses = new Set([(await get(c, "ap")).status]);
+      for (; !isReady(); await c.kernel.sleep(50)) statuses.add((await get(c, "ap")).status);
+      statuses.add((await get(c, "ap")).status);
+      expect([...statuses]).toEqual(isEmptied ? [503, 200] : [200]);
       await c.converged();
       await c.stop("ap");
     }
-    c.wipe("ap");
+    await send(c, "eu", bob.certificate(bob.name("Bob <bob@example.org>")));
     c.start("ap");
     const knowsOthers = (): boolean => {
       const { running } = c.member("ap");
@@ -144,7 +149,7 @@ it("a node that starts with old or no data never says that an existing key is mi
     };
     await c.kernel.until(knowsOthers, 20_000);
     c.cutRegion("ap");
-    const { status, headers } = await get(c, "ap");
+    const { status, headers } = await get(c, "ap", bob);
     expect([status, headers.get("location")]).toEqual([
       307,
       expect.stringMatching(/^http:\/\/10\.1\.0\.[12]:11371\/pks\/lookup.*&redirected$/),
