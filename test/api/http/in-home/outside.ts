@@ -84,6 +84,9 @@ function heldShard({ config, env, bucketKeys }: HttpDeps, replica: ReplicaApi, i
     role: "holds",
     isServing: true,
     feeds: new Set(),
+    get isWhole() {
+      return replica.readiness.check().ready;
+    },
     get isFit() {
       return replica.readiness.check().ready;
     },
