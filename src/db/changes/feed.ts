@@ -348,6 +348,7 @@ export class Feed {
 
   /** Waits for a change. Meanwhile sends heartbeats, and now and then a new token. */
   async *#idle(): AsyncGenerator<FeedChunk, void> {
+    if (this.#ended) return;
     await new Promise<void>((resolve) => {
       this.#wake = resolve;
     });
