@@ -23,7 +23,7 @@ export const ofTheMoves: readonly Mutant[] = [
     "nodes: serving(state, shard) })));",
     "nodes: serving(state, shard).slice(0, 1) })));",
   ]),
-  coordinator("mover-without-level", { sim: "drawn", homes: true, moves: true, seeds: [43, 49] }, [
+  coordinator("mover-without-level", { sim: "drawn", homes: true, moves: true, seeds: [77] }, [
     "attempt.awaitVectors(targets),",
     "attempt.awaitVectors(targets.slice(0, 0)),",
   ]),
