@@ -78,12 +78,13 @@ export class SnapshotServer {
       const snapshot = await begun.opening;
       const id = this.#nextId++;
       this.#snapshots.set(id, { snapshot, timer: this.#idleTimer(id), large: null });
-      const { staged, target } = begun;
+      const { staged } = begun;
       const vector = this.#options.vectors.encode(caller, begun.vector);
       const floor = this.#options.vectors.encode(caller, begun.floor, begun.vector);
       const leaves = begun.leaves.slice(0, snapshot.ranges);
       const more = begun.leaves.length - leaves.length;
       const sums = concatBytes(leaves.map((leaf) => sumAt(begun.sums, leaf)));
+      const target = more === 0 && begun.target;
       return { id, rows: snapshot.rows, vector, floor, leaves, sums, staged, more, ...(target && { target }) };
     } catch (error) {
       if (!(error instanceof DamagedError)) throw error;

@@ -110,8 +110,8 @@ const snapshotOpenReply = z.object({
   staged: leafList.optional(),
   /** How many of the caller's missing leaves are not in this part. */
   more: count.optional(),
-  /** What the caller must reach in all partitions to have whole atomic batches (snapshot/target.ts). Absent if the
-   *  sender doesn't know that, and if the caller has named the leaves. */
+  /** What the caller must reach in all partitions to have whole atomic batches (snapshot/target.ts). Only the last
+   *  part has it, and not if the sender doesn't know it or the caller has named the leaves. */
   target: z.array(bytes).max(TARGET_POSITIONS_MAX).optional(),
 });
 export type SnapshotOpened = z.infer<typeof snapshotOpenReply>;
