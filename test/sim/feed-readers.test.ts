@@ -5,7 +5,9 @@ import { Asker } from "./asker.ts";
 import { Violations } from "./checkers/history.ts";
 import { SimCluster } from "./cluster.ts";
 import { opsPath } from "./customer.ts";
+import { emptyDirectory } from "./emptied.ts";
 import { FeedReaders } from "./feed-readers.ts";
+import { founded } from "./homes.ts";
 import { SHORTEST_TTL_MS } from "./news.ts";
 import { Replicas } from "./replicas.ts";
 
@@ -60,4 +62,24 @@ it("readers of changes find a node that takes them before it has caught up", asy
     }
   }
   expect(new Set(await foundBy(AtOldEu))).toEqual(new Set(["changes are no older than reads"]));
+});
+
+it("a reader that has just seen a lost write gets the time in which its node notices the loss", async () => {
+  const violations = new Violations();
+  const replicas = new Replicas(() => cluster, violations, { layout: LAYOUT, home: null });
+  const cluster = new SimCluster({ seed: 1, observer: replicas.everywhere.ledger, tuning: () => ({ layout: LAYOUT }) });
+  await cluster.kernel.run(async () => {
+    await founded(cluster);
+    await cluster.kernel.sleep(10_000); // until all three vote
+    cluster.cutRegion("eu");
+    const readers = new FeedReaders(new AtEu(cluster, replicas, seededRng(1), 5_000), 1, true);
+    await readers.work(cluster.kernel.nowMs + 6_000);
+    emptyDirectory(cluster, replicas, "eu");
+    cluster.heal();
+    cluster.start("eu");
+    await cluster.until(() => cluster.member("eu").running?.replica.readiness.check().ready === true, 60_000, "ready");
+    await readers.check(violations);
+  });
+  expect(violations.list).toEqual([]);
+  expect(violations.excuses.counts).toHaveProperty("feed-corrected-later");
 });

@@ -1,5 +1,6 @@
 import { plain } from "../../src/client/typed-values.ts";
 import type { Rng } from "../../src/core/kernel/rng.ts";
+import { HEARTBEAT_MS } from "../../src/db/event-queue.ts";
 import type { Asker } from "./asker.ts";
 import type { Violations } from "./checkers/history.ts";
 import { ToldEnds } from "./checkers/told-ends.ts";
@@ -12,6 +13,14 @@ const FOLLOW_MS = 3_000;
 const AWAY_MS = 3_000;
 /** By then a stream has told what there is, and says nothing more. */
 const LAST_MS = 2_000;
+/** An idle feed looks for lost writes at each heartbeat. By the second one, each owner has reported what it has. */
+const LOSS_NOTICED_MS = 2 * HEARTBEAT_MS + LAST_MS;
+
+interface Difference {
+  readonly key: string;
+  readonly told: string | undefined;
+  readonly is: string | undefined;
+}
 
 interface Line {
   readonly kind: "snapshot" | "record" | "deleted" | "token";
@@ -94,7 +103,8 @@ class FeedReader {
       if (status === 200 && !this.#asker.isInHome && !this.#asker.isReady(node))
         this.#wrong.push(`${node} took a reader at ${Math.round(cluster.kernel.nowMs)} ms, before it had caught up`);
     };
-    const response = await cluster.request(node, request, { timeoutMs: 5_000, onAnswered }).catch(() => null);
+    const timeoutMs = Math.max(5_000, ms);
+    const response = await cluster.request(node, request, { timeoutMs, onAnswered }).catch(() => null);
     if (response?.status === 200) await this.#read(response, over);
     // A refused reader comes again, but not at once.
     else await cluster.kernel.sleep(200);
@@ -143,17 +153,29 @@ class FeedReader {
     for (const text of this.#untold) violations.add("ends are told", text);
     const node = pick(this.#asker.nodes, this.#rng);
     await this.#follow(node, LAST_MS);
+    let differences = await this.#differences(node);
+    // A node needs some seconds to be sure that no owner has a write that the reader has seen. Then it sends a snapshot.
+    if (differences.length > 0 && differences.every(({ key }) => this.#excuseLoss(key))) {
+      await this.#follow(node, LOSS_NOTICED_MS);
+      differences = await this.#differences(node);
+    }
+    for (const { key, told, is } of differences)
+      violations.add("changes are all told", `a reader that went on at ${node} has ${told} of ${key}, which is ${is}`);
+  }
+
+  #excuseLoss(key: string): boolean {
+    const { replicas } = this.#asker;
+    const lost = replicas.writesOf({ bucket: PROMISED, key }).find((write) => write.lost);
+    return replicas.excuses.forLost("feed-corrected-later", lost);
+  }
+
+  async #differences(node: string): Promise<Difference[]> {
     const path = `/v1/kv/${PROMISED}?values&limit=1000`;
     const listed = (await this.#asker.cluster.getJson(node, path)) as { items: { key: string; value: unknown }[] };
     const shown = new Map(listed.items.map(({ key, value }) => [key, value]));
-    for (const key of new Set([...shown.keys(), ...this.#records.keys()])) {
-      const [told, is] = [this.#records, shown].map((records) => textOf(records.get(key)));
-      if (told !== is)
-        violations.add(
-          "changes are all told",
-          `a reader that went on at ${node} has ${told} of ${key}, which is ${is}`,
-        );
-    }
+    return [...new Set([...shown.keys(), ...this.#records.keys()])]
+      .map((key) => ({ key, told: textOf(this.#records.get(key)), is: textOf(shown.get(key)) }))
+      .filter(({ told, is }) => told !== is);
   }
 }
 

@@ -31,6 +31,8 @@ export type ExcuseKind =
   // What was moved to or from a lost share stays moved.
   | "share-lost"
   | "batch-torn"
+  // The copy of a feed's reader still has a lost write when the run ends. It must be corrected within two heartbeats.
+  | "feed-corrected-later"
   | "expiry-not-extended"
   | "document-edit-missing"
   | "backup-differs"
