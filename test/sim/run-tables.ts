@@ -40,6 +40,7 @@ export class RunTables {
   readonly #files = new Map<string, SimTables>();
   readonly #hasCustomers: boolean;
   #isOver = false;
+  #lastRequest: Promise<unknown> = Promise.resolve();
   /** Hears what SQL may show of customers' records. */
   onShown: (node: string, rows: ReadonlyMap<string, TableRow>) => void = () => {};
 
@@ -82,10 +83,17 @@ export class RunTables {
     for (let i = 0; !this.#isOver; i++) {
       const name = names[i % names.length] ?? "";
       const request = { method: "PUT", path: `/v1/tables/${table}`, headers, body };
-      const answer = await this.#cluster.request(name, request, { timeoutMs: 10 * TRY_MS }).catch(() => null);
-      if (answer?.status === 200) return;
+      const response = this.#cluster.request(name, request, { timeoutMs: 10 * TRY_MS }).catch(() => null);
+      this.#lastRequest = response;
+      if ((await response)?.status === 200) return;
       await kernel.sleep(TRY_MS);
     }
+  }
+
+  /** Stops declaring tables, so that no declaration changes during the checks. */
+  async end(): Promise<void> {
+    this.#isOver = true;
+    await this.#lastRequest;
   }
 
   /** Faults are over, and all nodes have the same. */
@@ -105,7 +113,6 @@ export class RunTables {
       if (await this.#isReady(node.name, table)) await this.#checkAt(node, table, violations);
       else violations.add("tables are built", `${node.name} has not built its table`);
     }
-    this.#isOver = true;
   }
 
   /** A keeper hears of changes a little later than the holders, and no node outside the home has a file of the table. */

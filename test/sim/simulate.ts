@@ -292,6 +292,7 @@ class Run {
       return;
     }
     for (const replica of this.#replicas.living) await this.#checkLogs(replica);
+    await this.#tables.end();
     // An idle SQL table checks only every five seconds whether its node's clock was set back.
     await this.#rest({
       timersMs: (this.#plan.moves ? 200 : 1_000) + (this.#plan.faults.has("wrong-clock") ? 5_000 : 0),
