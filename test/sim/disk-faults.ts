@@ -1,7 +1,7 @@
 import type { Rng } from "../../src/core/kernel/rng.ts";
 import { EMPTY_IMAGE } from "../../src/storage/memory/image.ts";
 import { damageRow, damageSums, type StoreImage } from "../../src/storage/memory/store.ts";
-import { seqOf } from "./checkers/disk-state.ts";
+import { type DiskState, seqOf } from "./checkers/disk-state.ts";
 import { type KeyId, keyId, recordId } from "./checkers/history.ts";
 import type { SimCluster } from "./cluster.ts";
 import { isOneOfTwoVoters } from "./emptied.ts";
@@ -74,7 +74,7 @@ export class DiskTrouble {
     if (!everywhere.image(name)) return false;
     this.takeImages(name);
     // The older image may lie below the log that is cut there, too.
-    if (!old || !this.#cluster.isAlive(name) || this.isLastSound(name)) return false;
+    if (!old || !this.#cluster.isAlive(name) || this.isLastSound(name) || !this.#mayPutBack(name, old)) return false;
     this.#cluster.crash(name);
     const isOne = all.length > 1 && this.#rng.below(2) === 0;
     for (const replica of isOne ? [pick(all, this.#rng)] : all) this.#putBack(name, replica, old.get(replica));
@@ -89,7 +89,7 @@ export class DiskTrouble {
     const images = this.#replicas.all.map((replica) => [replica, replica.image(name)] as const);
     return () => {
       if (!this.#cluster.names.includes(name) || !this.#cluster.isAlive(name) || this.isLastSound(name)) return false;
-      if (isOneOfTwoVoters(this.#cluster, name)) return false;
+      if (isOneOfTwoVoters(this.#cluster, name) || !this.#mayPutBack(name, images)) return false;
       this.#cluster.crash(name);
       for (const [replica, image] of images) this.#putBack(name, replica, image);
       this.#cluster.member(name).node?.disk.restoreRaft(DATA_DIR, raft);
@@ -109,6 +109,17 @@ export class DiskTrouble {
     this.#cluster.crash(name);
     this.#putBack(name, replica, undefined);
     return true;
+  }
+
+  /** An image with damage needs a node that still has all its writes, because a damaged partition serves no snapshot. Otherwise only
+   *  an operator can help. */
+  #mayPutBack(name: string, images: Iterable<readonly [SimReplica, StoreImage | undefined]>): boolean {
+    return [...images].every(
+      ([replica, image]) =>
+        !image ||
+        damagedLeavesIn(replica, image).size === 0 ||
+        this.#healers(replica, name).some((other) => reaches(replica.ledger.disk(other).vectors, image)),
+    );
   }
 
   #putBack(name: string, replica: SimReplica, image: StoreImage | undefined): void {
@@ -155,11 +166,18 @@ export function hasDamage(replica: SimReplica, but?: string): boolean {
 /** Leaves on a disk that are marked as damaged, hold a garbled row, or lost their sums. Asked of the disk itself: what
  *  befalls a stopped node's the ledger hears only when the node is up again. */
 function damagedLeaves(replica: SimReplica, name: string): Set<string> {
-  const image = replica.image(name);
+  return damagedLeavesIn(replica, replica.image(name));
+}
+
+function damagedLeavesIn(replica: SimReplica, image: StoreImage | undefined): Set<string> {
   const marked = [...(image?.damaged.values() ?? [])].map(({ partition, leaf }) => `${partition} ${leaf}`);
   const garbled = [...(image?.rows.values() ?? [])].filter(({ isSound }) => !isSound);
   const doubted = keysOf(replica, image?.lostSums ?? new Set());
   return new Set([...marked, ...[...garbled.map(recordId), ...doubted].map((id) => leafOf(replica, id))]);
+}
+
+function reaches(vectors: DiskState["vectors"], image: StoreImage): boolean {
+  return [...image.vectors.values()].every(({ partition, actor, seq }) => seqOf(vectors, partition, actor) >= seq);
 }
 
 function keysOf({ ledger }: SimReplica, partitions: ReadonlySet<number>): KeyId[] {
