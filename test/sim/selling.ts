@@ -1,8 +1,9 @@
 import type { Rng } from "../../src/core/kernel/rng.ts";
 import type { Asker } from "./asker.ts";
 import type { Violations } from "./checkers/history.ts";
+import { forkOfShare } from "./checkers/lost-shares.ts";
 import type { NamedRequest } from "./checkers/named.ts";
-import { checkNamed, keptSum, type SentRequest, type ShownRecord } from "./checkers/named-records.ts";
+import { checkNamed, keptSum, keptWrites, type SentRequest, type ShownRecord } from "./checkers/named-records.ts";
 import { type Customer, opsPath, PROMISED, recordPath } from "./customer.ts";
 
 const TICKETS = "tickets";
@@ -51,6 +52,8 @@ export class Selling implements Customer {
     const { cluster, nodes } = this.#asker;
     const ledger = this.#asker.ledgerOf(TICKETS);
     const id = `${PROMISED}/${TICKETS}`;
+    const fork = forkOfShare(keptWrites(id, nodes[0] ?? "", ledger));
+    if (violations.excuses.forLost("share-forked", fork)) return checkNamed(id, this.#sent, [], ledger, violations);
     const left = keptSum(id, this.#sent, nodes[0] ?? "", ledger, violations.excuses);
     if (left < 0) violations.add("nothing is oversold", `${-left} tickets more were sold than there were`);
     const read = async (node: string): Promise<ShownRecord> => {

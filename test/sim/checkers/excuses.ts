@@ -30,6 +30,8 @@ export type ExcuseKind =
   | "share-carries-lost-write"
   // What was moved to or from a lost share stays moved.
   | "share-lost"
+  // A lost state of a share came back after its node had continued the share without it.
+  | "share-forked"
   | "batch-torn"
   // The copy of a feed's reader still has a lost write when the run ends. It must be corrected within two heartbeats.
   | "feed-corrected-later"

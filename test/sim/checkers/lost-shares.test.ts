@@ -3,7 +3,7 @@ import type { Dot } from "../../../crdt/index.ts";
 import { dotKey } from "../../../crdt/index.ts";
 import { parseActorId } from "../../../src/core/kernel/ids.ts";
 import type { Written } from "./disk-state.ts";
-import { carriedByShares, lostWithShares } from "./lost-shares.ts";
+import { carriedByShares, forkOfShare, lostWithShares } from "./lost-shares.ts";
 
 const [eu, us] = ["eu@o8uixynj.8fba100a", "us@o8uixyqq.8cd1864e"].map(
   (actor): Dot => ({ actor: parseActorId(actor), seq: 1 }),
@@ -35,6 +35,13 @@ it("… and nothing is excused where the share is on a disk, or was never lost",
   const [gave, other] = [share(eu, us, [2, 0], false), share(us, eu, [0, 0], false)];
   expect(lostWithShares([gave, other, share(us, eu, [0, 2], true)], [gave, other])).toBe(0);
   expect(lostWithShares([gave, other], [gave])).toBe(0);
+});
+
+it("a share has forked only if a lost state is back, and a later write has the same version", () => {
+  const [lost, again] = [share(eu, us, [2, 0], true), share(eu, us, [1, 0], false)];
+  expect(forkOfShare([lost, again])).toBe(lost);
+  expect(forkOfShare([lost, share(us, eu, [0, 2], false)])).toBeUndefined();
+  expect(forkOfShare([share(eu, us, [2, 0], false), again])).toBeUndefined();
 });
 
 /** A state of the share `name` under the dot with this seq, which replaces the dots with those seqs. */

@@ -47,6 +47,22 @@ export function carriedByShares<T extends Pick<Written, "cells" | "removes">>(
   return [...included].filter((write) => !kept.includes(write));
 }
 
+/** A write that no disk had for a while, and that came back on an older disk after its node had continued the share without it. The
+ *  share then has two histories, and only the longer one counts (docs/concepts/reliability.md, Exceptions).
+ *  @param kept the writes to the counter that disks still have, in the order in which they were written */
+export function forkOfShare<T extends Pick<Written, "cells" | "lost">>(kept: readonly T[]): T | undefined {
+  const newestLost = new Map<DotKey, { readonly write: T; readonly version: number }>();
+  for (const write of kept)
+    for (const { dot, content } of write.cells.values()) {
+      if (content.kind !== "share") continue;
+      const name = dotKey(content.name ?? dot);
+      const earlier = newestLost.get(name);
+      if (earlier && earlier.version >= content.version) return earlier.write;
+      if (write.lost) newestLost.set(name, { write, version: content.version });
+    }
+  return undefined;
+}
+
 function shareNameOf(cell: Cell | undefined): DotKey | null {
   return cell?.content.kind === "share" ? dotKey(cell.content.name ?? cell.dot) : null;
 }

@@ -97,6 +97,12 @@ function keptOf(copies: Taken["copies"], node: string, ledger: Ledger): Copy[] {
   return [...copies].filter(([write]) => isCovered(vectors, write)).map(([, copy]) => copy);
 }
 
+/** The writes to a record that are on this node's disk. */
+export function keptWrites(id: KeyId, node: string, ledger: Ledger): Written[] {
+  const { vectors } = diskBehind(node, ledger);
+  return (ledger.byKey.get(id) ?? []).filter((write) => isCovered(vectors, write));
+}
+
 /** What a counter must be in the end, by its requests and what was lost. */
 export function keptSum(
   id: KeyId,
@@ -109,9 +115,8 @@ export function keptSum(
 }
 
 function sumOf(id: KeyId, { twin, copies }: Taken, node: string, ledger: Ledger, excuses: Excuses): number {
-  const { vectors } = diskBehind(node, ledger);
   const written = ledger.byKey.get(id) ?? [];
-  const kept = written.filter((write) => isCovered(vectors, write));
+  const kept = keptWrites(id, node, ledger);
   const carried = carriedByShares(written, kept)
     .filter((write) => copies.has(write) && excuses.forLost("share-carries-lost-write", write))
     .flatMap((write) => copies.get(write) ?? []);

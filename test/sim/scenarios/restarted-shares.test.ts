@@ -63,6 +63,32 @@ class Shop extends SimCluster {
   }
 }
 
+it("a sale that all disks lost is left out of the stock if it returns after its share was continued: a limit", async () => {
+  const shop = new Shop({ seed: 41 });
+  const imageOf = (node: string) => present(shop.image(node), "it has a store");
+  const putBack = async (images: ReadonlyMap<string, ReturnType<typeof imageOf>>): Promise<void> => {
+    for (const [node, image] of images) {
+      shop.crash(node);
+      shop.restoreImage(node, image);
+    }
+    await allReady(shop);
+    await shop.kernel.sleep(10_000);
+  };
+  await shop.kernel.run(async () => {
+    await allReady(shop);
+    await ops(shop, "eu", "stock", [{ op: "bound", value: 300, min: 0 }]);
+    await shop.kernel.sleep(3_000);
+    const beforeSale = new Map(shop.names.map((node) => [node, imageOf(node)]));
+    await shop.take("eu", 10);
+    await shop.converged();
+    const withSale = new Map([["us", imageOf("us")]]);
+    await putBack(beforeSale);
+    for (let i = 0; i < 3; i++) await shop.take("eu");
+    await putBack(withSale);
+    expect(await everywhere(shop, "stock")).toEqual([297, 297, 297]);
+  });
+});
+
 describe("a counter with bounds, while a member is away", () => {
   it.each([
     { how: "crash", nodes: ["eu"], restarts: 100 },
