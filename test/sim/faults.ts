@@ -199,6 +199,8 @@ export class Trouble {
   }
 
   async #repeat(fault: Fault, everyMs: number): Promise<void> {
+    // Some events happen only once in a run, so an aim waits for its first one from the start.
+    if (isAimed(fault)) await this.#strikeAtEvent(fault);
     for (;;) {
       await this.#cluster.kernel.sleep(1 + this.#rng.unit() * 2 * everyMs);
       if (this.#isOver) return;
