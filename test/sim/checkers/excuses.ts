@@ -14,6 +14,8 @@ export type ExcuseKind =
   | "request-missing"
   // A move carried the amount of a request, its receipt was lost, and its retry was applied too.
   | "retry-applied-twice"
+  // A write removed one duplicate of a request, that duplicate is lost, and the other one stays.
+  | "duplicate-not-removed"
   | "device-edit-missing"
   | "device-edit-shown-twice"
   | "device-edit-refused-and-applied"

@@ -40,9 +40,19 @@ export function checkNamed(
   const kept = keptOf(copies, node, ledger);
   const sum = sumOf(id, taken, node, ledger, violations.excuses);
   for (const record of shown) {
-    const problem = differenceOf(twin, kept, sum, record.values);
-    if (problem !== null) violations.add("one request, one value", `${id} at ${record.node}: ${problem}`);
+    const problem = differenceOf(twin.shown(kept), kept, sum, record.values);
+    if (problem === null) continue;
+    const lost = lostDuplicates(copies, kept);
+    const isExplained = differenceOf(twin.shown(kept, new Set(lost.values())), kept, sum, record.values) === null;
+    if (!isExplained || ![...lost.keys()].every((write) => violations.excuses.forLost("duplicate-not-removed", write)))
+      violations.add("one request, one value", `${id} at ${record.node}: ${problem}`);
   }
+}
+
+/** The copies that no disk has, of requests of which another copy is kept. */
+function lostDuplicates(copies: Taken["copies"], kept: readonly Copy[]): Map<Written, Copy> {
+  const requests = new Set(kept.map(({ request }) => request));
+  return new Map([...copies].filter(([, copy]) => !kept.includes(copy) && requests.has(copy.request)));
 }
 
 interface Taken {
@@ -141,13 +151,17 @@ function checkCounted(
 }
 
 /** Null: the record shows what it must. */
-function differenceOf(twin: NamedTwin, kept: readonly Copy[], sum: number, values: readonly unknown[]): string | null {
+function differenceOf(
+  expected: ReturnType<NamedTwin["shown"]>,
+  kept: readonly Copy[],
+  sum: number,
+  values: readonly unknown[],
+): string | null {
   const counts = kept.some(({ request }) => request.effects.some(({ kind }) => kind === "count"));
   if (counts || typeof values[0] === "number") {
     const is = Number(values[0] ?? 0);
     return is === sum ? null : `it is ${is}, and ${sum} were counted`;
   }
-  const expected = twin.shown(kept);
   const show = (names: Iterable<string>): string => [...names].sort().join(" and ") || "nothing";
   const [value] = values;
   if (Array.isArray(value)) {

@@ -40,6 +40,15 @@ describe("the twin that knows requests by their names", () => {
     expect(story.shown).toEqual({});
   });
 
+  it("shows the other copy if the only one that a removal had seen is lost", () => {
+    const story = new Story();
+    const paid = put("paid");
+    const [kept, lost] = [story.take(paid), story.take(paid)];
+    const shownAfter = (removal: Copy) => [...story.twin.shown([kept, removal], new Set([lost])).keys()];
+    expect(shownAfter(story.take(remove("gone"), lost))).toEqual([""]);
+    expect(shownAfter(story.take(remove("both gone"), kept, lost))).toEqual([]);
+  });
+
   it("shows what replaced a copy, and not the other copy beside it", () => {
     const story = new Story();
     const paid = put("paid");

@@ -34,6 +34,7 @@ interface Taken {
   readonly pairs: readonly Pair[];
 }
 
+const NONE: ReadonlySet<Copy> = new Set();
 const END = "\u0000";
 const nameOf = (value: Value): string => value.split(END)[0] ?? "";
 const placeOf = (value: Value): string => value.split(END)[1] ?? "";
@@ -88,10 +89,11 @@ export class NamedTwin {
         this.wrong.add(`${request.name} was repeated, and took away ${other.request.name}, which came after it`);
   }
 
-  /** Place → names of the requests whose values show there, as far as these copies go. */
-  shown(kept: Iterable<Copy>): Map<string, Set<string>> {
+  /** Place → names of the requests whose values show there, as far as these copies go.
+   *  @param lost copies that no disk has. A removal names only their dots, so no node can apply it to their duplicates */
+  shown(kept: Iterable<Copy>, lost: ReadonlySet<Copy> = NONE): Map<string, Set<string>> {
     const shown = new Map<string, Set<string>>();
-    for (const value of this.#standing(kept)) {
+    for (const value of this.#standing(kept, lost)) {
       const names = shown.get(placeOf(value)) ?? new Set();
       shown.set(placeOf(value), names.add(nameOf(value)));
     }
@@ -101,10 +103,12 @@ export class NamedTwin {
   /** A removal or a replacement of one duplicate applies to all (I14). The only exception is a cycle of values that
    *  replaced each other at different nodes, if nothing outside the cycle removed or replaced any of them. A value of
    *  such a cycle stays if it has a duplicate that no write replaced. */
-  #standing(kept: Iterable<Copy>): Set<Value> {
+  #standing(kept: Iterable<Copy>, lost: ReadonlySet<Copy> = NONE): Set<Value> {
     const taken = [...kept].flatMap((copy) => {
       const { adds = [], pairs = [] } = this.#taken.get(copy) ?? {};
-      return { copy, adds, pairs };
+      const isKnown = ([value]: Pair): boolean =>
+        [...copy.here].some((other) => other.request.name === nameOf(value) && !lost.has(other));
+      return { copy, adds, pairs: lost.size > 0 ? pairs.filter(isKnown) : pairs };
     });
     const isReplacedIn = (copy: Copy, value: Value): boolean =>
       taken.some((later) => later.copy.here.has(copy) && later.pairs.some(([replaced]) => replaced === value));
