@@ -105,7 +105,7 @@ export const ofThePlane: readonly Mutant[] = [
     "return { ready: isLate || why !== null, warning",
   ]),
   ownership("plane-answers-from-an-emptied-copy", by("init-cluster", /says of nothing/), [
-    "    if (hadLog && !this.#options.owners.isFollower && !this.#options.replica.isCaughtUp()) void this.#setLost(true);",
+    "    if (hadLog && !this.#options.owners.isFollower) void this.#setLost(true);",
     "    if (!hadLog) void this.#setLost(false);",
   ]),
   plane("plane-keeps-the-state-without-what-led-to-it", by("watchers", /also of the time that it was away/), [
