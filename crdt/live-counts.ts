@@ -53,7 +53,7 @@ export function liveSumsOf(
     ...removed,
   ];
   const counted = subtract([...runs.flatMap((run) => rangesOfSums(run)), ...apart], cancelled);
-  const { excluded, ofDeleted } = excludedAmong(counted, groups, totals);
+  const { excluded, ofDeleted } = excludedAmong(counted, cancelled, groups, totals);
   const counting = subtract(counted, excluded);
   const live = groupedBySums(counting);
   // Without one of its duplicates, a live increment would look like the duplicate of a deleted one.
@@ -90,15 +90,18 @@ function groupedBySums(ranges: readonly CountRange[]): Map<string, CountRange[]>
 /** The duplicates that must not count, and those among them whose other duplicate was deleted with its sums. */
 function excludedAmong(
   counted: readonly CountRange[],
+  cancelled: readonly CountRange[],
   groups: readonly DuplicatedRanges[],
   totals: ReadonlyMap<string, SeenSums>,
 ): { excluded: CountRange[]; ofDeleted: CountRange[] } {
   const excluded: CountRange[] = [];
   const ofDeleted: CountRange[] = [];
   const bySums = groupedBySums(counted);
-  // An undo may bring back the sums that a run had before the request.
+  // An undo or a rolled-back node may bring back the sums that a run had before the request. A removal that has seen the
+  // duplicate still holds then.
   const isReached = (duplicate: CountRange): boolean =>
-    (totals.get(sumsKey(duplicate))?.[duplicate.side] ?? duplicate.to) >= duplicate.to;
+    (totals.get(sumsKey(duplicate))?.[duplicate.side] ?? duplicate.to) >= duplicate.to ||
+    subtract([duplicate], cancelled).length === 0;
   for (const all of groups) {
     const reached = all.filter(isReached);
     const counting = reached.filter(

@@ -23,6 +23,11 @@ export const ofTheDuplicates: readonly Mutant[] = [
       { file: "src/replica/write/client-plan.ts", find: "if (digest) return", replace: "if (false) return" },
     ],
   },
+  inFile("crdt/live-counts.ts")(
+    "duplicate-outlives-a-reset-beside-older-sums",
+    { tests: "test/sim/scenarios/repeated-late.test.ts", named: /reset of one duplicate/ },
+    ["subtract([duplicate], cancelled).length === 0", "subtract([duplicate], cancelled).length < 0"],
+  ),
   inFile("crdt/escrow-state.ts")("duplicate-delivery-sold-by-second-operation", ENUMERATION, [
     "...(uncounted.versions.length > 0 && { uncounted }),",
     "",

@@ -119,3 +119,33 @@ it("a merge patch that is repeated changes nothing that came after it", async ()
     expect((await patch("us", "returned", "one")).status).toBe(422);
   });
 });
+
+it("a reset of one duplicate holds for the other, though a rolled-back node writes its earlier sums again", async () => {
+  const cluster = new SimCluster({ seed: 10 });
+  const add = async (node: string, by: number, headers = {}): Promise<void> =>
+    expect((await ops(cluster, node, "sold", [{ op: "increment", by }], "", headers)).status).toBe(200);
+  await cluster.kernel.run(async () => {
+    await allReady(cluster);
+    cluster.cutRegion("eu");
+    await add("us", 2);
+    const image = cluster.wholeImage("us");
+    for (const node of ["eu", "us"]) await add(node, 60, named);
+    expect((await ops(cluster, "us", "sold", [{ op: "reset" }])).status).toBe(200);
+    // The next run drops the sums that the reset has cancelled.
+    await cluster.stop("us");
+    cluster.start("us");
+    await cluster.kernel.sleep(20_000);
+    await add("us", 9);
+    await cluster.kernel.sleep(3_000);
+
+    cluster.cutRegion("us");
+    cluster.crash("us");
+    cluster.restoreImage("us", image.data);
+    cluster.start("us");
+    await cluster.kernel.sleep(20_000);
+    await add("us", 3);
+    cluster.heal();
+    await cluster.converged();
+    expect(await everywhere(cluster, "sold")).toEqual([12, 12, 12]);
+  });
+});
