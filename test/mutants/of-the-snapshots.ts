@@ -1,4 +1,4 @@
-// Bugs in the target that makes snapshots whole (I17).
+// Bugs in snapshots, above all in the target that makes them whole (I17).
 
 import { inFile, type Mutant, type NamedFinder } from "./mutant.ts";
 
@@ -10,6 +10,11 @@ export const ofTheSnapshots: readonly Mutant[] = [
     "this.#adopt(p, plan, chosen, settings)",
     "this.#adopt(p, plan, chosen, settings.slice(1))",
   ]),
+  inFile("src/replica/repair/merkle-repair.ts")(
+    "damaged-index-row-blocks-snapshots",
+    { tests: "test/replica/damaged-index.test.ts", named: /'body'/ },
+    ["|| counted.badIndexRows.has(leaf)", ""],
+  ),
   target("snapshot-target-not-passed-on", by(/copies from a node with half/), [
     "return [own, ...this.#positions.map(({ short }) => short.encode())];",
     "return [own];",

@@ -1,7 +1,8 @@
 import type { Row } from "../../../crdt/index.ts";
 import { endsOf } from "../../../crdt/index.ts";
+import { InputError } from "../../core/kernel/assert.ts";
 import type { Commit, RowKey } from "../../storage/store.ts";
-import { auxPrefix } from "../rows/aux-rows.ts";
+import { auxPrefix, recordOfAuxRow } from "../rows/aux-rows.ts";
 
 // A secondary index by expiry time, so that expired records are found without a scan. Index rows are stored next to the
 // records, ordered by time, and written in the same transaction. Each node builds them from its own records, and never
@@ -39,6 +40,18 @@ export function dueMs({ key }: Pick<RowKey, "key">): number {
 export function dueRow(record: RecordKey, atMs: number, isThere = true): DueRow {
   const { slot } = record;
   return { bucket: dueBucket, key: dueKey(record, atMs), slot, body: isThere ? SOME : null, conflict: false };
+}
+
+/** What replaces a row of one of these indexes that has a bad checksum. Its key is all that it says, so the row is written
+ *  again if the key still names a record of its slot. Otherwise it is removed. */
+export function repairedDueRow({ bucket, key, slot }: RecordKey, slotOf: (record: RowKey) => number): DueRow {
+  const row = { bucket, key, slot, conflict: false };
+  try {
+    return { ...row, body: slotOf(recordOfAuxRow(row).record) === slot ? SOME : null };
+  } catch (error) {
+    if (!(error instanceof InputError)) throw error;
+    return { ...row, body: null };
+  }
 }
 
 /** The index changes for a change of a record. There are none if the record has no expiry. */

@@ -22,7 +22,7 @@ import { equalBytes } from "../../core/kernel/bytes.ts";
 import type { Env } from "../../runtime/env/env.ts";
 import { callRpc } from "../../runtime/transport/rpc.ts";
 import type { RowKey, Store } from "../../storage/store.ts";
-import { isDue } from "../expiry/expiry-index.ts";
+import { isDue, repairedDueRow } from "../expiry/expiry-index.ts";
 import { isAuxRow } from "../rows/aux-rows.ts";
 import type { Partition } from "../rows/partitions.ts";
 import { type KeyLocation, locate, rowId } from "../rows/row-ids.ts";
@@ -62,6 +62,15 @@ export interface MerkleRepairOptions extends TransactionContext {
   readonly reached: (partition: number, vector: VersionVector, timeoutMs: number) => Promise<boolean>;
 }
 
+interface CountedRows {
+  /** What the rows of a leaf add up to. */
+  readonly sumOf: (leaf: number) => Digest;
+  /** The leaves in which a row has a bad checksum, apart from rows of the indexes by time. */
+  readonly bad: ReadonlySet<number>;
+  /** By leaf: the rows of those indexes that have a bad checksum. */
+  readonly badIndexRows: ReadonlyMap<number, readonly GarbledRow[]>;
+}
+
 /** Finds damage and heals it: checks leaves, and compares rows with those of peers. Catch-up by snapshots uses this,
  *  too. Each change runs inside `pipeline.alone`, so that rows and vectors are consistent (I5). */
 export class MerkleRepair {
@@ -89,7 +98,7 @@ export class MerkleRepair {
       await pipeline.alone(async () => {
         const isSound = (leaf: number): boolean =>
           !p.damaged.has(leaf) && !counted.bad.has(leaf) && equalBytes(p.sums.inventoryOf(leaf), counted.sumOf(leaf));
-        const doubtful = group.filter((leaf) => !isSound(leaf));
+        const doubtful = group.filter((leaf) => !isSound(leaf) || counted.badIndexRows.has(leaf));
         if (doubtful.length > 0) await this.scrubNow(p, doubtful);
       });
     }
@@ -98,31 +107,31 @@ export class MerkleRepair {
 
   /** Like `scrub`, for callers inside `pipeline.alone`. */
   async scrubNow(p: Partition, leaves: readonly number[] = leavesOf(this.#options.layout)): Promise<number[]> {
-    const { sumOf, bad } = await this.#countRows(p, leaves);
+    const { sumOf, bad, badIndexRows } = await this.#countRows(p, leaves);
     const changesBefore = this.damageChanges;
     for (const leaf of leaves)
       this.#checkLeaf(p, leaf, digestDelta(p.sums.inventoryOf(leaf), sumOf(leaf)), bad.has(leaf));
-    if (this.damageChanges !== changesBefore) await this.#options.pipeline.saveDamage();
+    // No peer has this node's index rows, and one with a bad checksum would fail each snapshot of its leaf.
+    const slotOf = (record: RowKey): number => locate(this.#options, record).slot;
+    const repaired = [...badIndexRows.values()].flat().map((row) => repairedDueRow(row, slotOf));
+    if (this.damageChanges !== changesBefore || repaired.length > 0) await this.#options.pipeline.saveDamage(repaired);
     return [...p.damaged.keys()];
   }
 
-  /** What the rows of these leaves add up to, and which leaves have a row with a bad checksum. */
-  async #countRows(
-    p: Partition,
-    leaves: readonly number[],
-  ): Promise<{ readonly sumOf: (leaf: number) => Digest; readonly bad: ReadonlySet<number> }> {
+  async #countRows(p: Partition, leaves: readonly number[]): Promise<CountedRows> {
     const { store, layout } = this.#options;
     const sums = new Uint32Array(p.sums.inventories.length);
     const bad = new Set<number>();
+    const badIndexRows = new Map<number, GarbledRow[]>();
     for (const range of slotRanges(layout, p.id, leaves))
       for await (const rows of rowPages(store, range))
         for (const read of rows) {
-          if (isDue(read)) continue; // a garbled row of the expiry index is dropped when it is due
           const leaf = leafOf(read.slot, layout);
-          if (read.body === null) bad.add(leaf);
+          if (read.body === null && isDue(read)) badIndexRows.set(leaf, [...(badIndexRows.get(leaf) ?? []), read]);
+          else if (read.body === null) bad.add(leaf);
           else if (!isAuxRow(read)) addDigest(sums, 4 * leaf, this.inventoryOf(read, decodeRow(read.body)));
         }
-    return { sumOf: (leaf) => readSum(sums, 4 * leaf), bad };
+    return { sumOf: (leaf) => readSum(sums, 4 * leaf), bad, badIndexRows };
   }
 
   /** A marked leaf may be damaged again, and lose writes since it was marked. Then only a peer that has those writes,

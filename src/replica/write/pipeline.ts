@@ -425,9 +425,10 @@ export class Pipeline {
   }
 
   /** Writes to disk now which leaves were found to be damaged; if the disk is full, the next commit does. May only run
-   *  in a job that runs alone. */
-  async saveDamage(): Promise<void> {
-    await this.#unlessDiskFull(() => this.commit(this.newBatch(), {}));
+   *  in a job that runs alone.
+   *  @param rows repaired rows of indexes, which no sum covers */
+  async saveDamage(rows: Commit["rows"] = []): Promise<void> {
+    await this.#unlessDiskFull(() => this.commit(this.newBatch(), rows.length > 0 ? { rows } : {}));
   }
 
   /** A full save of these partitions' sums, as of the last commit. */
