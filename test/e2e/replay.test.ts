@@ -7,7 +7,10 @@ const ROOT = join(import.meta.dirname, "../..");
 
 describe("a seed", () => {
   it("gives the same trace in another process, and by the program", async () => {
-    const { traceHash, events, virtualMs, operations, moves, proofs } = await simulate({ seed: 3, small: true });
+    const { traceHash, events, virtualMs, operations, moves, proofs, excuses } = await simulate({
+      seed: 3,
+      small: true,
+    });
     const node = (...args: string[]): ReturnType<typeof spawnSync> =>
       spawnSync(process.execPath, args, { cwd: ROOT, encoding: "utf8" });
     // Nothing to do where npm test has just built everything; an older dist/ would give another trace.
@@ -24,6 +27,7 @@ describe("a seed", () => {
       homes: 0,
       moves,
       proofs,
+      excuses,
     });
     expect(status).toBe(0);
   });
