@@ -200,6 +200,8 @@ describe.skipIf(!CHROMIUM)("the built page (skipped without Chromium)", () => {
     await type(page, "assignee", "bob");
     await type(page, "title", "Fix the roof today");
     await type(page, "New task", "Paint the door");
+    // Once an edit is stored, the page clears the field and the last error.
+    await expect.poll(() => page.getByLabel("New task").inputValue()).toBe("");
     await type(page, "New task", "x".repeat(201));
     expect(await page.getByRole("alert").textContent()).toContain("field title");
     await statusIs(page, "offline, 3 unsent");
