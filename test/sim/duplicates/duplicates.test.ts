@@ -30,6 +30,7 @@ const REGRESSIONS: readonly string[] = [
   "empty stock, a: deliver, b: deliver without a key, c: deliver without a key; eu a, eu b, us a, us c",
   "empty stock, a: deliver, b: sell without a key; us a, sync eu+us+ap, rollback eu, eu a, us b",
   "flag, a: enable, b: disable; eu a, eu b, us a, us b; truncated logs",
+  "counter, a: increment, b: delete; eu a, sync eu+us, rollback eu, eu a, us b",
 ];
 
 const { DUPLICATE_STEPS } = process.env;

@@ -95,8 +95,9 @@ export const EXCEPTIONS: readonly Exception[] = [
     name: "a rolled-back node repeats its own deleted increment",
     reason:
       "The node rewrites the older sums of the run that had accepted the increment first. That run then doesn't look " +
-      "deleted, so the delete isn't applied to the duplicate. This too needs a rollback and a network partition.",
-    example: "counter, a: increment, b: delete; eu a, sync eu+us, rollback eu, eu a, us b",
+      "deleted, so a delete without a tombstone isn't applied to the duplicate. This too needs a rollback and a network " +
+      "partition.",
+    example: "counter, a: increment, b: delete; eu a, eu b, sync eu+ap, rollback eu, eu a",
     excuses: ({ one: { subject, history, requests, schedule }, writes, missing, surplus }) => {
       if (subject.type !== "counter" || history.events[1]?.kind !== "rollback" || schedule.names[0] !== CREATOR)
         return false;
