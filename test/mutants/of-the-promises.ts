@@ -47,10 +47,11 @@ const ofRequests: readonly Mutant[] = [
     "if ((actors.get(actor) ?? 0) < last) actors.set(actor, last);",
     "if ((actors.get(actor) ?? 0) > last) actors.set(actor, last);",
   ]),
-  inFile("src/replica/write/client-plan.ts")("promise-rights-before-all-have-heard", drawn(12), [
-    "(dot) => hasAllHeard(place.partition, dot)",
-    "(dot) => hasAllHeard(place.partition, dot) || true",
-  ]),
+  inFile("src/replica/write/client-plan.ts")(
+    "promise-rights-before-all-have-heard",
+    { tests: "test/sim/scenarios/repeated-bounds.test.ts", named: /is sold once: a delivery/ },
+    ["(dot) => hasAllHeard(place.partition, dot)", "(dot) => hasAllHeard(place.partition, dot) || true"],
+  ),
   inFile("src/db/records/derived-write.ts")("promise-patch-ignores-its-name", drawn(1818), [
     "const idempotencyKey = owners.mayNoteDuplicates",
     "const idempotencyKey = !owners.mayNoteDuplicates",
