@@ -126,7 +126,7 @@ const outside: readonly Mutant[] = [
   ),
   inFile("src/replica/escrow/hold.ts")(
     "promise-hold-comes-back-twice",
-    { tests: "test/sim/scenarios/holds.test.ts", named: /both sides of a cut end it/ },
+    { tests: "test/sim/scenarios/holds.test.ts", named: /what a hold took comes back once/ },
     [
       "const named = { idempotencyKey: idempotencyKeyOf(id, sha256), hasWaited: true };",
       "const named = { hasWaited: true };",
