@@ -32,6 +32,8 @@ export class Machine implements Place {
   readonly clock: NodeClock;
   /** Off: packets to it vanish and nobody answers. */
   isUp = true;
+  /** How often the machine has lost power. */
+  outages = 0;
   life: Life | undefined;
   readonly datagrams = new Map<number, DatagramPort>();
   readonly tcp = new Map<number, TcpService>();
@@ -74,6 +76,7 @@ export class Machine implements Place {
 
   crash(how: Death): void {
     this.isUp = how === "process";
+    if (!this.isUp) this.outages += 1;
     const { life } = this;
     this.life = undefined;
     this.datagrams.clear();

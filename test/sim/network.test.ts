@@ -106,6 +106,31 @@ describe("streams between simulated nodes", () => {
     expect(String.fromCharCode(...concatBytes(received))).toBe("1,2,3");
   });
 
+  test.each([
+    ["process", "held"],
+    ["machine", ""],
+  ] as const)("a cut holds bytes while their sender's %s ends, and then '%s' arrives", async (how, expected) => {
+    const kernel = new SimKernel({ seed: 1 });
+    const [a, b] = [kernel.makeEnv({ name: "a", region: "eu" }), kernel.makeEnv({ name: "b", region: "us" })];
+    const received: Uint8Array[] = [];
+    await kernel.run(async () => {
+      await b.env.network.listen({ host: "b", port: 71 }, (far) =>
+        far.open({ onData: (bytes) => received.push(bytes), onClose() {} }),
+      );
+      const near = await a.env.network.connect({ host: "b", port: 71 }, 1_000);
+      near.open({ onData() {}, onClose() {} });
+      await kernel.sleep(1_000);
+      kernel.cut("eu", "us");
+      near.write(utf8("held"));
+      await kernel.sleep(1_000);
+      a.crash(how);
+      await kernel.sleep(3_000);
+      kernel.heal();
+      await kernel.sleep(5_000);
+    });
+    expect(String.fromCharCode(...concatBytes(received))).toBe(expected);
+  });
+
   test("a connect that is answered too late leaves no open stream behind", async () => {
     const kernel = new SimKernel({ seed: 1 });
     kernel.links.setQuality("eu", "us", { delayMs: 500 });

@@ -27,6 +27,7 @@ export class StreamEnd implements Stream {
   readonly #life: Life;
   readonly #machine: Machine;
   readonly #links: Links;
+  readonly #outagesBefore: number;
   #peer: StreamEnd | undefined;
   #serverPort = 0;
   #handlers: StreamHandlers | undefined;
@@ -40,6 +41,8 @@ export class StreamEnd implements Stream {
   #lastArrivalMs = 0;
   #held: Segment[] = [];
   #heldSinceMs = 0;
+  /** Bytes are missing for good, so the receiver can read no later ones. */
+  #hasGap = false;
   // What came and was not read yet:
   #inbox: Segment[] = [];
 
@@ -48,6 +51,7 @@ export class StreamEnd implements Stream {
     this.#machine = machine;
     this.remote = remote;
     this.#links = links;
+    this.#outagesBefore = machine.outages;
     life.onDeath.add(this.#die);
   }
 
@@ -145,12 +149,18 @@ export class StreamEnd implements Stream {
       this.#links.onHeal(this.#healed);
       return false;
     }
+    // It is the sender's kernel that repeats what a cut has held, and a loss of power empties its buffers.
+    this.#hasGap = this.#machine.outages > this.#outagesBefore;
     const segments: Segment[] = givenUp ? [{ kind: "reset" }] : this.#held;
     this.#held = [];
     let ran = false;
-    for (const segment of segments) ran = this.#receiver.#receive(segment) || ran;
+    for (const segment of segments) ran = this.#deliver(segment) || ran;
     if (givenUp) ran = this.#receive({ kind: "reset" }) || ran;
     return ran;
+  }
+
+  #deliver(segment: Segment): boolean {
+    return (segment.kind === "reset" || !this.#hasGap) && this.#receiver.#receive(segment);
   }
 
   get #receiver(): StreamEnd {
@@ -213,7 +223,7 @@ export class StreamEnd implements Stream {
   }
 
   #arrive(segment: Segment): boolean {
-    if (this.#held.length === 0 && !this.#isCut()) return this.#receiver.#receive(segment);
+    if (this.#held.length === 0 && !this.#isCut()) return this.#deliver(segment);
     if (this.#held.length === 0) {
       this.#heldSinceMs = this.#life.core.scheduler.nowMs;
       this.#links.onHeal(this.#healed);

@@ -17,6 +17,7 @@ const SEEDS = seedsFor("consistency levels", {
   regression: [
     ...REGRESSION_SEEDS,
     575_409, // the checker read the receipts before the nodes had noticed a lost disk
+    832_867, // the simulated network delivered bytes of a machine that had been off for 4 s
   ],
   gate: 1,
   all: 1,
