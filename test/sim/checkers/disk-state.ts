@@ -80,7 +80,9 @@ export interface DiskState {
   setbacks: number;
   setbackMs: number;
   firstSetbackMs: number;
-  /** When a copy of the disk brought back a write that an older copy had taken away. */
+  /** Writes that it had before a setback, and doesn't have now. */
+  readonly takenAway: Set<Written>;
+  /** When such a write came back: from a peer, or with another copy of the disk. */
   readonly regainedMs: Map<Written, number>;
   readonly states: Map<KeyId, RowState[]>;
 }
@@ -107,6 +109,7 @@ export function newDisk(): DiskState {
     setbacks: 0,
     setbackMs: Number.NEGATIVE_INFINITY,
     firstSetbackMs: Number.POSITIVE_INFINITY,
+    takenAway: new Set(),
     regainedMs: new Map(),
     states: new Map(),
   };

@@ -125,11 +125,13 @@ export class Ledger implements DiskObserver {
     disk.setbacks += 1;
     disk.setbackMs = this.#nowMs();
     disk.firstSetbackMs = Math.min(disk.firstSetbackMs, disk.setbackMs);
-    const lacked = [...this.written.values()].filter((write) => !isCovered(disk.vectors, write));
+    const had = [...this.written.values()].filter((write) => isCovered(disk.vectors, write));
     this.disks.losing(() => {
       disk.vectors = vectorsOf(after, "vector");
     });
-    for (const write of lacked) if (isCovered(disk.vectors, write)) disk.regainedMs.set(write, disk.setbackMs);
+    for (const write of had) if (!isCovered(disk.vectors, write)) disk.takenAway.add(write);
+    for (const write of disk.takenAway)
+      if (isCovered(disk.vectors, write) && disk.takenAway.delete(write)) disk.regainedMs.set(write, disk.setbackMs);
     for (const write of [...disk.applied].filter((one) => !isCovered(disk.vectors, one))) {
       this.#noteUndone(disk, write);
       this.#noteLostCopy(node, write);
@@ -205,7 +207,7 @@ export class Ledger implements DiskObserver {
     if (lacksBase(disk, write))
       this.#violations.add("edits have their base", `${node} applied ${write.name} before what it extends`);
     setSeq(disk.vectors, partition, actor, last);
-    this.#noteApplied(node, disk, write);
+    this.#noteArrived(node, disk, write);
     disk.log.add(write);
     if (node !== write.node) write.isInPeerLog = true;
     disk.lastPos = pos;
@@ -221,6 +223,11 @@ export class Ledger implements DiskObserver {
     this.#noteHeld(disk, write);
     disk.missing.delete(write);
     if (!write.everAt.has(node)) write.everAt.set(node, this.#nowMs());
+  }
+
+  #noteArrived(node: string, disk: DiskState, write: Written): void {
+    if (disk.takenAway.delete(write)) disk.regainedMs.set(write, this.#nowMs());
+    this.#noteApplied(node, disk, write);
   }
 
   #noteUndone(disk: DiskState, write: Written, id = keyId(write.key)): void {
@@ -298,7 +305,7 @@ export class Ledger implements DiskObserver {
     }
     if (copied.size === 0) return copied;
     for (const write of this.written.values())
-      if (copied.has(write.partition) && isCovered(disk.vectors, write)) this.#noteApplied(node, disk, write);
+      if (copied.has(write.partition) && isCovered(disk.vectors, write)) this.#noteArrived(node, disk, write);
     return copied;
   }
 
