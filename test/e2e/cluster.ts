@@ -16,9 +16,9 @@ export const STARTED = "node.started";
 
 export const ANSWER_MS = 20_000;
 
-/** Below those that systems give to clients. A worker of vitest has some for itself: two files that drew the same port had
- *  one's node answer for the other's, which had not started. */
-const PORTS = { from: 10_000, ofWorker: 5_000, workersMax: 4 };
+/** Each worker of vitest has its own ports, because a port stays free for a while after its check, until its node listens. They lie
+ *  above those of `starlingdb/testing`, and below those that systems give to clients. */
+const PORTS = { from: 20_000, ofWorker: 3_000, workersMax: 4 };
 const firstPort = PORTS.from + PORTS.ofWorker * (Number(process.env.VITEST_POOL_ID ?? 0) % PORTS.workersMax);
 let portsDrawn = Math.floor(Math.random() * PORTS.ofWorker);
 

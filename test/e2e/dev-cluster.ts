@@ -1,23 +1,18 @@
 import { type ChildProcess, spawn } from "node:child_process";
 import { fileURLToPath } from "node:url";
-import { checkPortsFree } from "../../src/cli/demo/dev-cluster.ts";
-import { ANSWER_MS, until } from "./cluster.ts";
+import { ANSWER_MS, freePorts, until } from "./cluster.ts";
 
 const ROOT = fileURLToPath(new URL("../..", import.meta.url));
 
-/** The first port of a row in which all ports of a dev cluster are free. */
+/** The first port of a row of this worker's ports that is free for a dev cluster. Each region takes ten. */
 export async function freeBase(regions = 3): Promise<number> {
-  for (let at = 20_000 + (process.pid % 300) * 30; at < 60_000; at += 30) {
-    const wanted = Array.from({ length: regions }, (_, region) => 10 * region).flatMap((tens) =>
-      [0, 1, 2, 3].map((one) => ({ host: "127.0.0.1", port: at + tens + one, udp: one === 1, what: "" })),
-    );
-    const free = await checkPortsFree(wanted, "").then(
-      () => true,
-      () => false,
-    );
-    if (free) return at;
+  const count = 10 * regions;
+  for (let tries = 0; tries < 100; tries++) {
+    const ports = await freePorts(count);
+    const [first = 0] = ports;
+    if (ports.at(-1) === first + count - 1) return first;
   }
-  throw new Error("no row of free ports on this machine");
+  throw new Error(`no row of ${count} ports is free`);
 }
 
 export interface DevCluster {
