@@ -191,6 +191,12 @@ export const FEATURES = {
   pubSub: 6,
   /** Scripts, `WATCH` and `RENAME` at the [Redis port](docs/protocols/redis.md), on buckets in homes. */
   redisPrograms: 6,
+
+  /** [Rights](docs/operate/access.md) on exactly one bucket, such as `read:shop`. Below this level, a right covers a
+   *  prefix of bucket names, and must be written as `read:shop*`. */
+  exactBuckets: 7,
+  /** An unencrypted [backup](docs/operate/backup.md) has nothing from which the S3 secret of a token can be derived. */
+  backupsWithoutSecrets: 7,
 } as const;
 
 export type Feature = keyof typeof FEATURES;
