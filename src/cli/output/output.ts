@@ -2,7 +2,7 @@ import { randomUUID } from "node:crypto";
 import pc from "picocolors";
 import stringWidth from "string-width";
 import { exactText } from "../framework/exact-json.ts";
-import { EXIT } from "../framework/exit.ts";
+import { CliError, EXIT, type ExitCode } from "../framework/exit.ts";
 import { end } from "../framework/signals.ts";
 import { escapedData, escapedLine } from "./escaping.ts";
 
@@ -114,6 +114,13 @@ export class Output {
   result(data: unknown, human: () => void): void {
     if (this.json) this.jsonLine(exactText(data, this.terminal ? 2 : 0));
     else human();
+  }
+
+  /** Prints the result of a command that did only a part of its job, and ends the command with an error.
+   *  @param missing a sentence for each part that is missing. The JSON has them as its member `incomplete`. */
+  partial(data: object, missing: readonly string[], human: () => void, exitCode: ExitCode = EXIT.failed): never {
+    this.result({ ...data, incomplete: missing }, human);
+    throw new CliError(exitCode, missing);
   }
 
   table(head: readonly string[], rows: readonly (readonly Cell[])[]): void {

@@ -1,0 +1,5 @@
+import type { Rows } from "../row.ts";
+
+// The commands backup and restore.
+
+export const BACKUPS: Rows = {};
