@@ -22,6 +22,7 @@ const RELEASES = [
   { commit: "09f2954", level: 3, size: Number(process.env.E2E_UPGRADE_NODES ?? RELAYS_FROM) },
   { commit: "f0dddec", level: 4, size: Number(process.env.E2E_UPGRADE_NODES ?? 4) },
   { commit: "ac4463c", level: 5, size: Number(process.env.E2E_UPGRADE_NODES ?? 4) },
+  { commit: "082b49f", level: 6, size: Number(process.env.E2E_UPGRADE_NODES ?? 4) },
 ];
 /** The gate upgrades only from the newest release. */
 const TRIED = RELEASES.filter(({ commit }) => IS_FULL_RUN || commit === NEWEST_RELEASE);

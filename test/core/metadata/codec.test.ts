@@ -67,8 +67,8 @@ describe("a command's bytes", () => {
   });
 
   it("of a later level tell the operator to upgrade", () => {
-    expect(() => decodeCommand(bytesOf({ ...drain(), level: 7 }))).toThrow(
-      `this command has feature level 7, but this version supports only up to ${LEVEL_KNOWN}: upgrade this node`,
+    expect(() => decodeCommand(bytesOf({ ...drain(), level: LATER }))).toThrow(
+      `this command has feature level ${LATER}, but this version supports only up to ${LEVEL_KNOWN}: upgrade this node`,
     );
   });
 });
