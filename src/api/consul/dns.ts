@@ -3,6 +3,8 @@ import { concatBytes, EMPTY_BYTES } from "../../core/kernel/bytes.ts";
 import { clientAddressOf, isTransient } from "../../db/api.ts";
 import { Pace } from "../../runtime/async/pace.ts";
 import { isIn } from "../../runtime/config/networks.ts";
+import { PRIVATE_NETWORKS } from "../../runtime/config/settings.ts";
+import { networks } from "../../runtime/config/value-parsers.ts";
 import { type Address, type DatagramSocket, formatAddress, type Stream } from "../../runtime/env/env.ts";
 import type { Closer } from "../../storage/close-all.ts";
 import type { GatewayParts } from "../gateway/gateway.ts";
@@ -17,6 +19,9 @@ import {
   readQuestion,
   STREAM_BYTES_MAX,
 } from "./dns-wire.ts";
+
+/** Applies without `dns.networks`, which only a port on loopback or `security.insecure` allows. */
+const DEFAULT_NETWORKS = networks.parse(PRIVATE_NETWORKS);
 
 export const STREAMS_MAX = 256;
 /** The maximum number of questions that wait for their turn, or for other nodes. */
@@ -70,7 +75,7 @@ export class Dns {
   }
 
   #mayQuery({ host }: Address): boolean {
-    return isIn(this.#parts.config.settings["dns.networks"], host);
+    return isIn(this.#parts.config.settings["dns.networks"] ?? DEFAULT_NETWORKS, host);
   }
 
   async #answer(message: Uint8Array, bytesMaxOf: (question: DnsQuestion) => number): Promise<Uint8Array | null> {

@@ -57,10 +57,13 @@ export function joinsByItself(values: Values): boolean {
   return values["cluster.expect"].length > 0;
 }
 
-/** Whether everybody who reaches this node may do everything, such as making a join token. No secret could then keep a node out. */
+/** Whether everybody who reaches this node may do everything, such as making a join token. No secret could then keep a node out.
+ *  Under `auto`, this holds only while the cluster has no issuer, which a member must check too. */
 export function isOpenToAll(values: Values): boolean {
   return (
-    values["security.clients"] === "open" && values["security.tls_cert"] === "" && values["cluster.secret_file"] === ""
+    values["security.clients"] !== "tokens" &&
+    values["security.tls_cert"] === "" &&
+    values["cluster.secret_file"] === ""
   );
 }
 
@@ -131,7 +134,8 @@ export function configOfNode(values: Values, label = "", isEncrypted?: boolean):
     clock: { maxDriftMs: values["clock.max_drift"] },
     limits: makeLimits(values),
     log: { level: values["log.level"], format: values["log.format"] },
-    clients: values["security.clients"],
+    // The trial issuer of `starling dev` doesn't close its cluster.
+    clients: values["security.clients"] === "auto" && values["dev.enabled"] ? "open" : values["security.clients"],
     dev: values["dev.enabled"],
   };
 }
@@ -303,7 +307,7 @@ function listenerProblems(values: Values, isEncrypted: boolean): string[] {
           "(bootstrap the cluster with `starling init --secure`, or set security.tls_cert, security.tls_key, security.tls_ca and " +
           "gossip.keys), use 127.0.0.1, or, on a network where you trust every host, set security.insecure = true and gossip.label to a name that only this cluster uses",
       );
-    if (listener === "client" && isEncrypted && !values["security.insecure"] && values["security.clients"] === "open")
+    if (listener === "client" && isEncrypted && !values["security.insecure"] && values["security.clients"] !== "tokens")
       problems.push(
         `client.bind ${formatAddress(values["client.bind"])} lets whoever reaches it read, write and let nodes in: set ` +
           "security.clients = tokens on every node, and make a token with the one in the data directory (docs/operate/access.md)",

@@ -90,7 +90,7 @@ export function impliedSettings(
   if (isPlain && !isLocal && wantsTls === false && !isOwn("security.insecure"))
     implied.set("security.insecure", "true").set("gossip.label", values["cluster.name"] ?? "starling");
   const isTrusted = isLocal || values["security.insecure"] || implied.has("security.insecure");
-  if (hasSecret || (isPlain && isTrusted && values["security.clients"] === "open")) {
+  if (hasSecret || (isPlain && isTrusted && values["security.clients"] !== "tokens")) {
     implied.set("cluster.expect", expectedOf(nodes, environment, values));
     // The member that admits a node sends it the gossip addresses, which the lists don't have.
     if (shareMachine(nodes)) implied.set("cluster.seeds", "");

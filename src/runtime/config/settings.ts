@@ -63,7 +63,7 @@ function ofProfile<T>(kind: ValueParser<T>, about: string): Setting<T | null> {
 /** The most bootstrap nodes that the control plane accepts. */
 const FOUNDERS_MAX = 128;
 
-const PRIVATE_NETWORKS = "127.0.0.0/8,10.0.0.0/8,172.16.0.0/12,192.168.0.0/16,::1";
+export const PRIVATE_NETWORKS = "127.0.0.0/8,10.0.0.0/8,172.16.0.0/12,192.168.0.0/16,::1";
 
 const HOUR_MS = 3_600_000;
 const DAY_MS = 24 * HOUR_MS;
@@ -88,7 +88,7 @@ export const SETTINGS = {
     "threads for the sockets and TLS of the HTTP API, beside the main thread: 0 or 1",
     "1 with more than 2 cores, else 0",
   ),
-  // A listener on loopback accepts only names of its own machine, so that no web page can reach it by a name of the page's
+  // A listener that needs no token accepts only the node's own names, so that no web page can reach it by a name of the page's
   // domain.
   "client.names": live(hostNames, "", "more host names by which clients or proxies may address this node"),
   // If a request comes from anybody else, its X-Forwarded-For is only what the client claims.
@@ -200,7 +200,7 @@ export const SETTINGS = {
   "hkp.without_token": live(
     oneOf("nothing", "read", "add"),
     "read",
-    "with security.clients = tokens: what clients of the key server may do without a token",
+    "if the node requires tokens: what clients of the key server may do without one",
   ),
   // gpg skips a certificate without a name, unless it has the key already.
   "hkp.show_names": setting(
@@ -226,7 +226,14 @@ export const SETTINGS = {
     "networks that the HTTP and TCP checks of services may connect to",
   ),
   "dns.bind": optional(address, "address for DNS queries about services (UDP and TCP); its usual port is 8600", "off"),
-  "dns.networks": live(networks, PRIVATE_NETWORKS, "networks that may send DNS queries, which carry no tokens"),
+  "dns.networks": {
+    ...optional(
+      networks,
+      "networks that may send DNS queries, which carry no tokens; required if dns.bind is not on loopback",
+      "loopback and the private networks",
+    ),
+    isLive: true,
+  },
 
   "s3.bind": optional(address, "address of the object store for S3's clients (TCP); its usual port is 9000", "off"),
   "s3.domain": setting(domainNames, "", "domain under which a host names a bucket, as in photos.s3.example.com"),
@@ -415,11 +422,11 @@ export const SETTINGS = {
   ),
   // The first token is made with the token in the data directory (docs/operate/access.md).
   "security.clients": setting(
-    oneOf("open", "tokens"),
-    "open",
-    "open: clients need no token; tokens: they must show a token or a certificate",
+    oneOf("auto", "open", "tokens"),
+    "auto",
+    "tokens: clients must show a token or a certificate; open: they need none; auto: tokens if the cluster has an issuer, else open",
   ),
-  "security.insecure": setting(boolean, "false", "allow addresses that are not on loopback without encryption"),
+  "security.insecure": setting(boolean, "false", "allow addresses that are not on loopback without encryption or tokens"),
   "security.any_origin": live(boolean, "false", "allow client.allowed_origins = * on a node that is not on loopback"),
 
   // All nodes need the same four settings, because any of them may make the next backup.

@@ -25,6 +25,8 @@ export interface Config {
     readonly advertise: Address;
     /** Further host names that requests may use, in lower case. */
     readonly names: readonly string[];
+    /** The host names that other settings give to this node and its peers, in lower case. */
+    readonly impliedNames?: readonly string[];
     /** Origins of web pages that may talk to this node, such as `https://app.example.com`; `*` allows all. */
     readonly allowedOrigins: readonly string[];
     /** Proxies whose `X-Forwarded-…` and `Forwarded` headers are trusted. None if absent. */
@@ -66,8 +68,8 @@ export interface Config {
   readonly clock: { readonly maxDriftMs: number };
   readonly limits: Limits;
   readonly log: { readonly level: "debug" | "info" | "warn" | "error" | "silent"; readonly format: "json" | "pretty" };
-  /** `tokens`: every client must show a token. */
-  readonly clients: "open" | "tokens";
+  /** `tokens`: every client must show a token. `auto`: only while the cluster has an issuer, so ask `Access.requiresToken`. */
+  readonly clients: Values["security.clients"];
   /** True if `starling dev` started the node: then it offers PUT /v1/dev/network. */
   readonly dev: boolean;
 }

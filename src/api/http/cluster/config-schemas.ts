@@ -209,6 +209,14 @@ export const limits = z
   .openapi("LimitsOfAll");
 export const limitsSet = z.object({ ...limitsOfSchema.shape, version: count }).openapi("LimitsSet");
 export const caller = z
-  .object({ name: z.string(), clients: z.enum(["open", "tokens"]), grants: z.array(grantSchema).nullable() })
+  .object({
+    name: z.string(),
+    clients: z.enum(["open", "tokens"]),
+    grants: z.array(grantSchema).nullable(),
+    auto: z
+      .object({ hasAdminToken: z.boolean() })
+      .optional()
+      .describe("set if security.clients is auto: only a caller with an administrator's token may add the first issuer"),
+  })
   .openapi("Caller", { description: "If `grants` is null, the caller may do everything." });
 export const loggedIn = z.object({ name: z.string() }).openapi("LoggedIn");

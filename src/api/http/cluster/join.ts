@@ -222,7 +222,8 @@ async function welcome(api: Api, call: HttpRequest, admitted: Admitted, status: 
     upstreams,
     lostShards: lostShards?.length ? lostShards : undefined,
     security,
-    clients: api.config.clients,
+    clients: api.access.requiresToken ? "tokens" : "open",
+    auto: api.config.clients === "auto" || undefined,
   };
   return jsonResponse(api, call, view, { status, headers: { "cache-control": "no-store" } });
 }

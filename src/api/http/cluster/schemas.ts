@@ -443,6 +443,7 @@ export const joined = z
     lostShards: z.array(z.string()).optional().describe("the shards of which only the replaced member had a copy"),
     security: z.object({ certificate: z.string(), authority: z.string(), gossipKeys: z.array(z.string()) }).optional(),
     clients: z.enum(["open", "tokens"]).optional().describe("whether this member requires a token from its clients"),
+    auto: z.literal(true).optional().describe("set if the member's security.clients is auto, so the issuers decide"),
   })
   .openapi("Joined");
 

@@ -149,7 +149,7 @@ export async function revokeApiToken(api: Api, call: HttpRequest, id: string): P
 export function describeCaller(api: Api, call: HttpRequest): Response {
   checkParameters(parseQuery(call.search), []);
   const { name, grants } = call.caller;
-  const view = { name, clients: api.config.clients, grants: grants?.map(grantView) ?? null };
+  const view = { name, clients: api.access.requiresToken ? "tokens" : "open", grants: grants?.map(grantView) ?? null };
   return jsonResponse(api, call, view, { headers: { "cache-control": "no-store" } });
 }
 
