@@ -24,6 +24,8 @@ x-node: &node
   secrets: [cluster]
   environment: &all
     <<: *gateways
+    # Every DNS query comes from the balancer, whose address is in one of these networks.
+    STARLING_DNS_NETWORKS: 10.0.0.0/8,172.16.0.0/12,192.168.0.0/16
     STARLING_CLUSTER_NAME: birds
     STARLING_CLUSTER_SECRET_FILE: /run/secrets/cluster
     STARLING_CLUSTER_EXPECT: eu=eu:7001,us=us:7001,ap=ap:7001
@@ -71,5 +73,5 @@ services:
     command: ["--config.file=/etc/alertmanager/alertmanager.yml", "--storage.path=/tmp/alertmanager"]
     ports: ["127.0.0.1:9093:9093"]
     volumes: ["./alertmanager.yml:/etc/alertmanager/alertmanager.yml:ro"]
-secrets: { cluster: { file: ./secret } }
+secrets: { cluster: { file: ./private/secret } }
 volumes: { eu: {}, us: {}, ap: {}, backups: {}, alarms: {} }

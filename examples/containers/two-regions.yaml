@@ -24,6 +24,8 @@ x-node: &node
   secrets: [cluster]
   environment: &all
     <<: *gateways
+    # Every DNS query comes from the balancer, whose address is in one of these networks.
+    STARLING_DNS_NETWORKS: 10.0.0.0/8,172.16.0.0/12,192.168.0.0/16
     STARLING_CLUSTER_NAME: birds
     STARLING_CLUSTER_SECRET_FILE: /run/secrets/cluster
     STARLING_CLUSTER_EXPECT: eu=eu:7001,us=us:7001
@@ -47,5 +49,5 @@ services:
     environment: { <<: *gateways, NODES: eu us }
     ports: *ports
     volumes: ["./balancer.sh:/balancer.sh:ro", "./nginx.conf:/nginx.conf:ro", "./authority.crt:/authority.crt:ro"]
-secrets: { cluster: { file: ./secret } }
+secrets: { cluster: { file: ./private/secret } }
 volumes: { eu: {}, us: {}, backups: {} }

@@ -1,7 +1,7 @@
 import { spawnSync } from "node:child_process";
-import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { copyFileSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 import { expect, it, onTestFinished } from "vitest";
 import { parse } from "yaml";
 import { ALLOCATOR_VARIABLES, withAllocatorDefaults } from "../../../src/runtime/config/allocator.ts";
@@ -88,6 +88,27 @@ it.each(["compose.yaml", "two-regions.yaml"])(
     expect(gatewaysIn(text.replace(/# (?=STARLING_|- 127)/g, ""))).toHaveLength(6);
   },
 );
+
+it.each([
+  ["a new secret", null],
+  ["a secret that lies beside the script", "0123456789abcdef0123456789abcdef\n"],
+])("./start keeps %s in a folder that only its user can enter", (_, existing) => {
+  const folder = mkdtempSync(join(tmpdir(), "starling-start-"));
+  onTestFinished(() => rmSync(folder, { recursive: true }));
+  copyFileSync("examples/containers/start", join(folder, "start"));
+  if (existing) writeFileSync(join(folder, "secret"), existing);
+  // The script ends at the build of the image.
+  writeFileSync(join(folder, "npm"), "#!/bin/sh\n", { mode: 0o755 });
+  const env = { PATH: `${folder}:${dirname(process.execPath)}:${process.env.PATH}`, COMPOSE: "false" };
+  spawnSync("sh", [join(folder, "start")], { env, timeout: 10_000 });
+  for (const name of ["compose.yaml", "two-regions.yaml"]) {
+    const secret = join(folder, parse(readFileSync(join("examples/containers", name), "utf8")).secrets.cluster.file);
+    expect(dirname(secret)).not.toBe(folder);
+    expect([dirname(secret), secret].map((path) => statSync(path).mode & 0o777)).toEqual([0o700, 0o644]);
+    expect(readFileSync(secret, "utf8")).toMatch(existing ?? /^[0-9a-f]{64}\n$/);
+  }
+  expect(readdirSync(folder)).not.toContain("secret");
+});
 
 /** Runs `./health` with a Compose that answers `starling wait NODE` with the shell command `wait`, in which `$node` is that node. */
 function health(wait: string, ...nodes: string[]) {
