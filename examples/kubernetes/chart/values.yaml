@@ -36,6 +36,7 @@ loadBalancer:
   annotations: {}
 # More settings, such as STARLING_BACKUP_TO: s3://backups/birds
 # A gateway that is bound here is on, too, at the port that you name: STARLING_S3_BIND: 0.0.0.0:9443
+# The gateway dns needs the networks that may send queries: STARLING_DNS_NETWORKS: 10.0.0.0/8
 settings: {}
 # Secrets or ConfigMaps whose keys become environment variables, such as AWS_ACCESS_KEY_ID.
 settingsFrom: []

@@ -2,6 +2,7 @@ import { ipToBytes, isWildcard, PROFILES, type Profile, profileProblems } from "
 import { isLoopbackHost } from "../../core/kernel/host-port.ts";
 import { formatAddress } from "../env/env.ts";
 import { electionProblems } from "./election.ts";
+import { exposureProblems, impliedNames } from "./listeners.ts";
 import { badConfig } from "./resolve.ts";
 import type { Values } from "./settings.ts";
 import type { ClusterConfig, ClusterStart, Config, Following } from "./types.ts";
@@ -103,6 +104,7 @@ export function configOfNode(values: Values, label = "", isEncrypted?: boolean):
       bind: values["client.bind"],
       advertise: values["client.advertise"] ?? values["client.bind"],
       names: values["client.names"],
+      impliedNames: impliedNames(values),
       allowedOrigins: values["client.allowed_origins"],
       proxies: values["client.proxies"],
     },
@@ -298,25 +300,13 @@ function plainPath(path: string): string {
 }
 
 function listenerProblems(values: Values, isEncrypted: boolean): string[] {
-  const problems: string[] = tlsProblems(values);
+  const problems: string[] = [...tlsProblems(values), ...exposureProblems(values, isEncrypted)];
   const exposed = LISTENERS.filter((listener) => !isLoopbackHost(values[`${listener}.bind`].host));
-  for (const listener of exposed) {
-    if (!values["security.insecure"] && !isEncrypted)
-      problems.push(
-        `${listener}.bind ${formatAddress(values[`${listener}.bind`])} can be reached from other machines: encrypt its traffic ` +
-          "(bootstrap the cluster with `starling init --secure`, or set security.tls_cert, security.tls_key, security.tls_ca and " +
-          "gossip.keys), use 127.0.0.1, or, on a network where you trust every host, set security.insecure = true and gossip.label to a name that only this cluster uses",
-      );
-    if (listener === "client" && isEncrypted && !values["security.insecure"] && values["security.clients"] !== "tokens")
-      problems.push(
-        `client.bind ${formatAddress(values["client.bind"])} lets whoever reaches it read, write and let nodes in: set ` +
-          "security.clients = tokens on every node, and make a token with the one in the data directory (docs/operate/access.md)",
-      );
+  for (const listener of exposed)
     if (isWildcard((values[`${listener}.advertise`] ?? values[`${listener}.bind`]).host))
       problems.push(
         `other hosts can't connect to the wildcard address of ${listener}: set ${listener}.advertise to the address at which they reach it`,
       );
-  }
   if (
     exposed.length > 0 &&
     values["gossip.label"] === "" &&
@@ -331,15 +321,6 @@ function listenerProblems(values: Values, isEncrypted: boolean): string[] {
       "client.allowed_origins = * lets any web page use this node through its visitors' browsers: name the origins, or set " +
         "security.any_origin = true if you mean it",
     );
-  const isGuarded = isEncrypted && values["security.clients"] === "tokens";
-  for (const name of ["postgres.bind", "redis.bind", "hkp.bind", "consul.bind"] as const) {
-    const bind = values[name];
-    if (bind && !isLoopbackHost(bind.host) && !isGuarded && !values["security.insecure"])
-      problems.push(
-        `${name} ${formatAddress(bind)} can be reached from other machines: it needs security.tls_cert and ` +
-          "security.clients = tokens",
-      );
-  }
   for (const [region, at] of values["gossip.advertise_to"])
     if (!ipToBytes(at.host) || isWildcard(at.host) || at.port === 0)
       problems.push(`gossip.advertise_to: members of ${region} need an IP and a port, not ${formatAddress(at)}`);

@@ -426,7 +426,11 @@ export const SETTINGS = {
     "auto",
     "tokens: clients must show a token or a certificate; open: they need none; auto: tokens if the cluster has an issuer, else open",
   ),
-  "security.insecure": setting(boolean, "false", "allow addresses that are not on loopback without encryption or tokens"),
+  "security.insecure": setting(
+    boolean,
+    "false",
+    "allow addresses that are not on loopback without encryption or tokens",
+  ),
   "security.any_origin": live(boolean, "false", "allow client.allowed_origins = * on a node that is not on loopback"),
 
   // All nodes need the same four settings, because any of them may make the next backup.
