@@ -12,6 +12,7 @@ import { Mutex } from "../../storage/mutex.ts";
 import { type Gateway, type GatewayParts, inBackground, logTransient } from "../gateway/gateway.ts";
 import { GatewayRpc, type RpcHandler } from "../gateway/rpc.ts";
 import { openPort, textAnswer } from "../listener/gateway-port.ts";
+import { mustNameThisNode } from "../listener/host-guard.ts";
 import { type HttpRequest, parseQuery } from "../listener/request.ts";
 import { noteAct } from "../listener/responses.ts";
 import { packetBytesIn, SIGNATURE } from "./bodies.ts";
@@ -130,6 +131,7 @@ export class KeyServer implements Gateway {
     const token = pair?.slice(pair.indexOf(":") + 1) ?? credentials.shownBy(call);
     await access.check(token);
     if (token !== null || !access.requiresToken) return access.admit(call, token).name !== ANONYMOUS;
+    mustNameThisNode(config.client, call);
     const verbs = { nothing: [], read: ["read"], add: ["read", "write"] } as const;
     const allowed = verbs[config.settings["hkp.without_token"]];
     call.caller = new Principal(

@@ -42,6 +42,7 @@ import { mayHaveBody, refuseBody } from "./handler/unexpected-body.ts";
 import { pageRoutes } from "./pages.ts";
 import { KV, kv, OPS, ops } from "./records/kv.ts";
 import { makeRoutes } from "./routes.ts";
+import { checkIssuerChange, ISSUER_PATH } from "./security/issuers.ts";
 import { demand } from "./security/rights.ts";
 import { makeSockets } from "./streams/sockets.ts";
 import { whileAllowed, whileCounted } from "./streams/stream-guard.ts";
@@ -72,7 +73,7 @@ export function makeApp(deps: ApiParts): App {
   routes.push(...routesElsewhere(routes), ...selfRoutes(api, routes), ...pageRoutes(api));
   const table = routeTable(api, routes);
   const origins = new Origins(deps.config);
-  const guard = makeGuard(deps.config, origins);
+  const guard = makeGuard(deps.config, origins, { needsNoToken: (call) => needsNoToken(api, call) });
   const { client } = deps.config;
   const { clock, cryptography, rng, spans } = deps.env;
   const nextId = requestIds(rng);
@@ -154,6 +155,11 @@ export function makeApp(deps: ApiParts): App {
   };
 }
 
+/** A request to join has its own token, so the new node may use any name for this one. */
+function needsNoToken({ access }: Api, { path }: HttpRequest): boolean {
+  return !access.requiresToken && path !== "/cluster/join";
+}
+
 function requestIds(rng: Env["rng"]): () => string {
   const prefix = rng.u32().toString(16).padStart(8, "0");
   let calls = 0;
@@ -228,11 +234,13 @@ function routeTable(api: Api, routes: readonly Route[]): Table {
       if (route.method !== "get" && !route.body && mayHaveBody(c.env.call)) await refuseBody(c.env.call);
       if (route.writesWhileReading && hasDigest(c.env.call)) await bufferBody(api, c.env.call);
       const named = c.req.param("id") ?? c.req.param("bucket");
-      const handle = () => route.handle(c.env.call, named === undefined ? "" : percentDecode(named, "bad-path"));
+      const name = (): string => (named === undefined ? "" : percentDecode(named, "bad-path"));
+      if (route.path === ISSUER_PATH) checkIssuerChange(api, c.env.call, name());
+      const handle = () => route.handle(c.env.call, name());
       const handled = route.path === "/v1/batch" ? api.setWrites.aroundBatch(c.env.call, handle) : handle();
       const { caller } = c.env.call;
       const response = caller.meter ? whileCounted(caller, handled) : handled;
-      const mayLoseAccess = (api.access.requiresToken || caller.isPerson) && right !== "open";
+      const mayLoseAccess = (api.config.clients !== "open" || caller.isPerson) && right !== "open";
       return mayLoseAccess ? whileAllowed(api, c.env.call, { route, right }, response) : response;
     });
   }

@@ -29,7 +29,7 @@ export function openApiDocument(api: Api, routes: readonly Route[]): string {
       description:
         "Errors are application/problem+json; their `type` is a short name that stays the same. `{key}` may contain slashes. Keys that a path can't contain, such as `.` and `..`, are sent in ?key64= (base64url); the path then ends after the bucket, with or without a slash.",
     },
-    // Only nodes with security.clients = "tokens" require a token.
+    // Whether a node requires a token depends on security.clients.
     security: [{}, { token: [] }],
     servers: [{ url: "/", description: "Any node: all nodes serve the same API." }],
   };

@@ -57,6 +57,7 @@ export interface PortParts extends Responder {
   readonly env: Env;
   readonly requests: RequestStats;
   readonly ports: OpenPorts;
+  readonly access: { readonly requiresToken: boolean };
 }
 
 /** Opens a gateway's port, with the TLS, the guard against foreign web pages, the metrics and the audit log of the client port. */
@@ -65,7 +66,11 @@ export async function openPort(parts: PortParts, bind: Address, protocol: Protoc
   // Derived and not copied, because a reload changes settings in place.
   const client: Config["client"] = Object.create(config.client, { bind: { value: bind } });
   const origins = new Origins({ client, dev: config.dev }, protocol.exposed);
-  const guard = makeGuard({ client }, origins, { takesForms: true, answersTo: protocol.answersTo });
+  const guard = makeGuard({ client }, origins, {
+    takesForms: true,
+    answersTo: protocol.answersTo,
+    needsNoToken: () => !parts.access.requiresToken,
+  });
   const idPrefix = `${protocol.name}-${env.rng.u32().toString(16)}`;
   let calls = 0;
   const callProtocol: Protocol["answer"] = async (call, pieces) => {

@@ -21,17 +21,44 @@ interface GuardOptions {
   readonly takesForms?: boolean;
   /** True for additional host names of this port. */
   readonly answersTo?: ((host: string) => boolean) | undefined;
+  /** True if this request would be served without a token. */
+  readonly needsNoToken: (call: HttpRequest) => boolean;
+}
+
+/** Throws 403 `foreign-host` unless `Host` is an IP address or one of this node's names. Otherwise a web page may have pointed its own
+ *  name to this node (DNS rebinding). For requests that a port off loopback serves without a token. */
+export function mustNameThisNode(
+  client: Config["client"],
+  call: HttpRequest,
+  answersTo?: GuardOptions["answersTo"],
+): void {
+  const name = hostOf(call);
+  if (name === "localhost" || IP_ADDRESS.test(name) || answersTo?.(name)) return;
+  const { advertise, names, impliedNames } = client;
+  if (name === advertise.host || names.includes(name) || impliedNames?.includes(name)) return;
+  throw new InputError(
+    "foreign-host",
+    `without a token, this node accepts only IP addresses and its own names, not ${JSON.stringify(name.slice(0, 200))}: add that name to client.names`,
+  );
+}
+
+/** No domain name has only digits and dots, or a colon. */
+const IP_ADDRESS = /^(?:[\d.]*|[\da-f.]*:[\da-f:.]*)$/;
+
+/** Only `Host` counts, not other headers about the name: a page that uses DNS rebinding can send those, too. */
+function hostOf(call: HttpRequest): string {
+  return hostName(call.headers.get("host") ?? call.authority);
 }
 
 /** Keeps foreign web pages away from this node. On a loopback listener every request must name this machine in `Host`; otherwise
- *  a page may have pointed its own name to 127.0.0.1 (DNS rebinding). On loopback, and wherever origins are listed, a page may
- *  send requests only if it is this node's own or one of `origins`. Everywhere, no other page may change anything, and a POST is
- *  refused if its content type is one that forms can send, unless another system's protocol needs that. Throws 403 `foreign-host`,
- *  403 `foreign-origin`, or 415. */
+ *  a page may have pointed its own name to 127.0.0.1 (DNS rebinding). Elsewhere, `Host` is checked if no token is needed.
+ *  On loopback, and wherever origins are listed, a page may send requests only if it is this node's own or one of `origins`.
+ *  Everywhere, no other page may change anything, and a POST is refused if its content type is one that forms can send, unless another
+ *  system's protocol needs that. Throws 403 `foreign-host`, 403 `foreign-origin`, or 415. */
 export function makeGuard(
   config: Pick<Config, "client">,
   origins: Origins,
-  { takesForms = false, answersTo }: GuardOptions = {},
+  { takesForms = false, answersTo, needsNoToken }: GuardOptions,
 ): HostGuard {
   const { client } = config;
   const { bind, advertise } = client;
@@ -39,14 +66,13 @@ export function makeGuard(
   const names = new Set(["localhost", bind.host, advertise.host].map((host) => host.toLowerCase()));
   return (call, changes = !READS.has(call.method), isInvited = false) => {
     if (isLoopback) {
-      // Only `Host` counts, not other headers about the name: a page that uses DNS rebinding can send those, too.
-      const name = hostName(call.headers.get("host") ?? call.authority);
+      const name = hostOf(call);
       if (!names.has(name) && !client.names.includes(name) && !isLoopbackHost(name) && !answersTo?.(name))
         throw new InputError(
           "foreign-host",
           "this node listens on loopback and accepts only names of this machine: use 127.0.0.1 or localhost, or add the name of its proxy to client.names",
         );
-    }
+    } else if (needsNoToken(call)) mustNameThisNode(client, call, answersTo);
     const origin = call.headers.get("origin");
     if (!isInvited && (origin === null || !origins.allow(origin))) {
       const isForeign = origin !== null && !isOwnPage(origin, call.authority, client.names);

@@ -19,7 +19,7 @@ export interface Authenticator {
   /** What to wait for before `login`. Never rejects. */
   check(token: string): Promise<void> | null;
   /** Throws if the token gives no access; the error says why. */
-  login(from: { readonly from: string; readonly id: string }, token: string): void;
+  login(from: { readonly from: string; readonly id: string }, token: string | null): void;
   /** The token's principal; null for a token that has expired. */
   holderOf(token: string): Reader | null;
 }
@@ -91,8 +91,9 @@ export function serveConnection(stream: Stream, { clock, timers, queries, gate, 
     },
     login: gate.requiresToken ? login : null,
     async checkLogin() {
-      if (token === null) return;
-      await gate.check(token);
+      if (token === null && !gate.requiresToken) return;
+      // A session without a token began before the node required one.
+      if (token !== null) await gate.check(token);
       if (!holder()) gate.login({ from: stream.remote.host, id: "postgres" }, token);
     },
     reads(bucket) {

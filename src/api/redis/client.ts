@@ -59,6 +59,7 @@ export class Client {
   /** Updates the rights without a command, for a subscriber. Throws ReplyError if the token is no longer valid. */
   renew(): Principal {
     const { access } = this.#parts;
+    if (this.needsLogin) throw new ReplyError("NOAUTH Authentication required.");
     if (this.#token === null || !(access.requiresToken || this.#caller.isPerson)) return this.#caller;
     const caller = access.holderOf(this.#token, this.#caller);
     if (!caller)

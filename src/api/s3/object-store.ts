@@ -1,4 +1,3 @@
-import { isLoopbackHost } from "../../core/kernel/host-port.ts";
 import type { BufferedResponse } from "../../runtime/env/env.ts";
 import { UNAUTHENTICATED } from "../../security/auth/principal.ts";
 import { BUCKET_KEY } from "../../storage/blobs/manifest.ts";
@@ -6,6 +5,7 @@ import type { Closer } from "../../storage/close-all.ts";
 import type { Gateway } from "../gateway/gateway.ts";
 import type { RpcHandler } from "../gateway/rpc.ts";
 import { openPort } from "../listener/gateway-port.ts";
+import { mustNameThisNode } from "../listener/host-guard.ts";
 import type { HttpRequest } from "../listener/request.ts";
 import { LifecycleWorker } from "./lifecycle/worker.ts";
 import { admit, denied } from "./operations/authentication.ts";
@@ -49,7 +49,7 @@ export class ObjectStore implements Gateway {
   }
 
   async open(closers: Closer[]): Promise<Record<string, string>> {
-    const { config, access, env } = this.#parts;
+    const { config } = this.#parts;
     this.#lifecycle.start();
     closers.push(() => this.#lifecycle.stop());
     const { stallBarrier } = this.#services.storage.router;
@@ -57,10 +57,6 @@ export class ObjectStore implements Gateway {
     const bind = config.settings["s3.bind"];
     if (!bind) return {};
     void stallBarrier.passed();
-    if (!isLoopbackHost(bind.host) && !access.requiresToken && !config.settings["security.insecure"])
-      env.log.warn("node.warning", {
-        detail: "other machines can reach s3.bind, and it takes any keys: set security.clients = tokens",
-      });
     const domains = config.settings["s3.domain"];
     const port = await openPort(this.#parts, bind, {
       name: "s3",
@@ -70,12 +66,17 @@ export class ObjectStore implements Gateway {
       ownBodyHeaders: ["content-encoding", "content-md5", "content-range", "content-type"],
       hasOwnConditions: true,
       crossOrigin: (call) => crossOriginOf(this.#services.buckets, requestOf(call, undefined, domains)),
-      answersTo: (host) => bucketInHost(host, domains) !== null,
+      answersTo: this.#answersTo,
       limits: { takesAnyPath: { value: true }, takesParts: { value: true } },
     });
     closers.push(() => port.close());
     return {};
   }
+
+  readonly #answersTo = (host: string): boolean => {
+    const domains = this.#parts.config.settings["s3.domain"];
+    return domains.includes(host) || bucketInHost(host, domains) !== null;
+  };
 
   async #handle(signed: S3Request): Promise<BufferedResponse | Response> {
     const { call } = signed;
@@ -84,6 +85,8 @@ export class ObjectStore implements Gateway {
     if (call.method === "OPTIONS") throw refusedPreflight(signed);
     if (isForm(signed)) return postForm(this.#services, signed);
     const check = admit(this.#parts, call, claimOf(cryptography, signed));
+    // Public buckets need no token.
+    if (call.caller === UNAUTHENTICATED) mustNameThisNode(this.#parts.config.client, call, this.#answersTo);
     const request = withHoisted(signed);
     const { bucket, key } = request;
     const isRead = call.method === "GET" || call.method === "HEAD";

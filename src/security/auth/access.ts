@@ -1,4 +1,4 @@
-import { fromHex, ownText, toHex, utf8 } from "../../core/kernel/bytes.ts";
+import { ownText, toHex, utf8 } from "../../core/kernel/bytes.ts";
 import { isLoopbackHost } from "../../core/kernel/host-port.ts";
 import { LruMap } from "../../core/kernel/lru-map.ts";
 import { equalMacs } from "../../core/kernel/mac.ts";
@@ -18,6 +18,7 @@ import { Persons, type PersonsDeps } from "./persons.ts";
 import { ANONYMOUS, EVERYBODY, Principal } from "./principal.ts";
 import type { MeteredRequest } from "./rate-limiter.ts";
 import { releaseConnection } from "./rate-limiter.ts";
+import { isHashOfToken } from "./s3-secret.ts";
 import { lookupsOf, SetLookups } from "./set-lookups.ts";
 import { StreamBudget } from "./stream-budget.ts";
 
@@ -86,10 +87,9 @@ export function textOfCertificate(name: string): string {
  *  A valid credential is accepted whatever else has come from its address, because all clients behind a proxy share one.
  *  No lock-out is needed against guessing: nodes generate each token's secret from 256 random bits. */
 export class Access {
-  /** True if every client must present a token. */
-  readonly requiresToken: boolean;
   readonly streamBudget: StreamBudget;
   readonly memberships: Memberships;
+  readonly #clients: Config["clients"];
   readonly #deps: Deps;
   readonly #known = new LruMap<Credential, Holder & { readonly changes: number }>(KNOWN_MAX);
   #followed: ControlState | null = null;
@@ -111,15 +111,44 @@ export class Access {
   #searchedAtMs = Number.NEGATIVE_INFINITY;
 
   constructor(config: Pick<Config, "clients" | "client">, deps: Deps, openSetFeed: OpenSetFeed) {
-    this.requiresToken = config.clients === "tokens";
+    this.#clients = config.clients;
     this.#deps = deps;
-    this.#meters = new Meters(this.requiresToken && !isLoopbackHost(config.client.bind.host));
+    const isExposed = !isLoopbackHost(config.client.bind.host);
+    this.#meters = new Meters(() => isExposed && this.requiresToken);
     this.memberships = new Memberships(deps, openSetFeed);
     this.memberships.onChange = () => this.#recheckMembersSoon();
     this.#persons = new Persons(deps, this.#meters, this.memberships);
     this.#pace = new Pace(deps.env, RECHECKS_BUDGET);
     this.#sending = new Pace(deps.env);
     this.streamBudget = new StreamBudget(sizesOf(deps.env).streamsBytes);
+  }
+
+  /** True if every client must present a token now. Under `auto` this changes with the configuration, so keep no copy. A node that has
+   *  no configuration yet must assume that the cluster has an issuer. */
+  get requiresToken(): boolean {
+    return this.#clients === "auto" ? this.#deps.plane.state?.issuers.size !== 0 : this.#clients === "tokens";
+  }
+
+  /** Why this node can't tell yet whether clients need a token; undefined if it can. */
+  get whyUndecided(): string | undefined {
+    return this.#clients === "auto" && this.#deps.plane.state === null
+      ? "this node hasn't received the cluster's configuration yet, which decides whether clients need a token"
+      : undefined;
+  }
+
+  /** A caller without a token gets 503 instead of 401, because it may turn out to need none. */
+  #mustBeDecided(): void {
+    const why = this.whyUndecided;
+    if (why !== undefined) throw new Unavailable("catching-up", `${why}: try again, or use another node`);
+  }
+
+  /** True if this credential has the right `admin` by its roles, so that it keeps that right when the node requires tokens. */
+  isAdminToken(credential: Credential | null): boolean {
+    if (credential === null) return false;
+    if (this.requiresToken) return this.holderOf(credential)?.may("admin", "") ?? false;
+    const { plane, env } = this.#deps;
+    const holder = this.#lookUp(credential, plane.state, true);
+    return holder !== null && holder.expiresAtMs > env.clock.wallMs() && holder.principal.may("admin", "");
   }
 
   /** Does the asynchronous work that `admit`, `login` and `holderOf` can't wait for: verifies a new JWT, and loads the sets that the
@@ -173,8 +202,9 @@ export class Access {
     return principal;
   }
 
-  /** Counts the request of an unauthenticated caller, who gets no rights. Throws 429 over the limit of its address. */
+  /** Counts the request of an unauthenticated caller, who gets no rights. Throws 429 over the limit of its address, and 503. */
   admitUnauthenticated(call: Admitted): void {
+    this.#mustBeDecided();
     const { plane, env } = this.#deps;
     this.#meters.ofUnauthenticated(plane.state, call.from)?.admit(call, env.clock.monotonicMs());
   }
@@ -190,11 +220,14 @@ export class Access {
 
   /** Finds the holder of a token or certificate. Throws 401, 429, 503. */
   login(call: Caller, credential: Credential | null): Principal {
-    if (credential === null)
+    if (credential === null) {
+      this.#mustBeDecided();
+      const cause = this.#clients === "auto" ? ", because its cluster has an issuer" : "";
       throw this.#refusal(
         call,
-        "this node requires authentication: send a token as `Authorization: Bearer …`. A token has no spaces",
+        `this node requires authentication${cause}: send a token as \`Authorization: Bearer …\`. A token has no spaces`,
       );
+    }
     if (this.#isUserJwt(credential))
       return this.#withAllRules(this.#persons.holderOf(credential) ?? this.#refuseJwt(call, credential));
     const principal = this.#find(credential);
@@ -237,10 +270,7 @@ export class Access {
     this.#followed = state;
     let holder = this.#known.get(credential);
     if (holder?.changes !== this.#changes || lookupsOf(holder.principal)?.isCurrent === false) {
-      const found =
-        typeof credential === "string"
-          ? this.#lookUpToken(credential, state)
-          : this.#lookUpCertificate(credential, state);
+      const found = this.#lookUp(credential, state, this.requiresToken);
       const next = found && { ...found, changes: this.#changes };
       if (next) this.#known.set(typeof credential === "string" ? ownText(credential) : credential, next, 1);
       else this.#known.delete(credential);
@@ -254,10 +284,17 @@ export class Access {
     const { state } = this.#deps.plane;
     const token = state?.apiTokens.get(id);
     if (!state || !token || token.expiresAtMs <= this.#deps.env.clock.wallMs()) return null;
-    return { token, principal: this.#holder(token, state).principal };
+    return { token, principal: this.#holder(token, state, this.requiresToken).principal };
   }
 
-  #lookUpToken(token: string, state: ControlState | null): Holder | null {
+  /** @param byRoles false: the holder may do everything, as everybody may at an open node */
+  #lookUp(credential: Credential, state: ControlState | null, byRoles: boolean): Holder | null {
+    return typeof credential === "string"
+      ? this.#lookUpToken(credential, state, byRoles)
+      : this.#lookUpCertificate(credential, state, byRoles);
+  }
+
+  #lookUpToken(token: string, state: ControlState | null, byRoles: boolean): Holder | null {
     if (!TOKEN.test(token)) return null;
     const { env, diskTokenHash } = this.#deps;
     const hash = env.sha256(utf8(token));
@@ -265,10 +302,14 @@ export class Access {
     if (id === DISK_ID && diskTokenHash && equalMacs(hash, diskTokenHash()))
       return { expiresAtMs: Number.POSITIVE_INFINITY, principal: new Principal("disk", null) };
     const known = state?.apiTokens.get(id);
-    return state && known && equalMacs(hash, fromHex(known.hash)) ? this.#holder(known, state) : null;
+    return state && known && isHashOfToken(env.sha256, hash, known) ? this.#holder(known, state, byRoles) : null;
   }
 
-  #lookUpCertificate({ name, untilMs, wrong }: ClientCertificate, state: ControlState | null): Holder | null {
+  #lookUpCertificate(
+    { name, untilMs, wrong }: ClientCertificate,
+    state: ControlState | null,
+    byRoles: boolean,
+  ): Holder | null {
     if (!state || wrong !== null) return null;
     const hash = toHex(this.#deps.env.sha256(utf8(textOfCertificate(name))));
     // One certificate may have several entries: the older ones are revoked only after the newest was made.
@@ -276,15 +317,15 @@ export class Access {
       .filter((token) => token.hash === hash)
       .sort((a, b) => b.atMs - a.atMs);
     if (!known) return null;
-    const holder = this.#holder(known, state);
+    const holder = this.#holder(known, state, byRoles);
     return { ...holder, expiresAtMs: Math.min(holder.expiresAtMs, untilMs) };
   }
 
-  #holder(known: ApiToken, state: ControlState): Holder {
+  #holder(known: ApiToken, state: ControlState, byRoles: boolean): Holder {
     const grants = known.roles.flatMap((role) => state.roles.get(role)?.grants ?? []);
     const meter = this.#meters.of(state, known);
     const lookups = new SetLookups(this.memberships);
-    const expanded = this.requiresToken ? fillIn(grants, { sub: known.label }, lookups.setsWith) : null;
+    const expanded = byRoles ? fillIn(grants, { sub: known.label }, lookups.setsWith) : null;
     const principal = lookups.principal(
       known.label || known.token,
       expanded?.grants ?? null,

@@ -14,13 +14,13 @@ export const UNAUTHENTICATED_LIMITS = { reads: 100, writes: 100 } satisfies Limi
 
 /** Finds the rate limiter (`Meter`) of each caller. The limits are cluster-wide settings, but each node counts only its own requests. */
 export class Meters {
-  readonly #unauthenticatedLimits: Limits | null;
+  readonly #isBounded: () => boolean;
   readonly #known = new LruMap<string, Meter>(METERS_MAX);
   readonly #persons = new LruMap<string, Meter>(PERSONS_MAX);
 
   /** @param isBounded whether callers without a token have limits even if none are configured */
-  constructor(isBounded: boolean) {
-    this.#unauthenticatedLimits = isBounded ? UNAUTHENTICATED_LIMITS : null;
+  constructor(isBounded: () => boolean) {
+    this.#isBounded = isBounded;
   }
 
   /** The meter of a token's holder. Limits for its label replace those of its roles. If several roles have limits, the lowest
@@ -43,7 +43,7 @@ export class Meters {
 
   /** The meter of the requests of an address that have no valid token. Those with a valid token never count here. */
   ofUnauthenticated(state: ControlState | null, from: string): Meter | null {
-    const limits = state?.limits.get(ANONYMOUS) ?? this.#unauthenticatedLimits;
+    const limits = state?.limits.get(ANONYMOUS) ?? (this.#isBounded() ? UNAUTHENTICATED_LIMITS : null);
     return limits && this.#meter(`from ${from}`, `${from || "an address"} without a token`, [limits]);
   }
 

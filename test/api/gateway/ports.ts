@@ -18,7 +18,9 @@ export function withPorts(
 ): Promise<void> {
   const config = (base: Config): Config => {
     const own = Object.entries(settings).map(([name, text]) => [name, text.replace("HOST", base.client.bind.host)]);
-    return { ...base, settings: settingsOf(Object.fromEntries(own)) };
+    const values = settingsOf(Object.fromEntries(own));
+    const clients = settings["security.clients"] ? values["security.clients"] : base.clients;
+    return { ...base, settings: values, clients, client: { ...base.client, names: values["client.names"] } };
   };
   const whenFounded = async (c: SimCluster): Promise<void> => {
     await founded(c);

@@ -158,7 +158,7 @@ describe("where a browser could be used against a node", () => {
     expect(await status({ host: "evil.example" })).toBe(403);
   });
 
-  test("off loopback, names are not ours to know", async () => {
+  test("off loopback, the advertised name is accepted", async () => {
     const node = makeNode(0, {
       config: {
         client: {

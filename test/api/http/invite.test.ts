@@ -5,6 +5,7 @@ import type { BootstrapRequest, BootstrapResponse } from "../../../src/cluster/b
 import { SharedSecret } from "../../../src/cluster/bootstrap/shared-secret.ts";
 import { toHex } from "../../../src/core/kernel/bytes.ts";
 import { makeAead } from "../../../src/runtime/env/real/aead.ts";
+import { withPersons } from "../../security/oidc/persons.ts";
 import { connectionFrom, makeNode, type Node, slugOf } from "./harness.ts";
 import { AP, join } from "./life.ts";
 import { makeTestEnv } from "./test-env.ts";
@@ -48,6 +49,17 @@ async function ask(
   if (response.status !== 200) return response.status;
   return secret.open(question, new Uint8Array(await response.arrayBuffer()));
 }
+
+test("once the cluster has an issuer, the public secret of open nodes gets no join token", async () => {
+  const clock = { wallMs: () => node.nowMs, monotonicMs: () => node.nowMs };
+  const invitations = new Invitations({ ...crypto, clock }, () => SECRET);
+  const node: Node = makeNode(0, { config: { clients: "auto" }, deps: { invitations } });
+  expect(await ask(node, "ap-1", "token")).toMatchObject({ state: "token" });
+  await withPersons(node);
+  expect(await ask(node, "ap-1", "token")).toMatchObject({ state: "unable", why: expect.stringContaining("--join") });
+  // The asking node must still learn that a cluster exists, or it would bootstrap another one.
+  expect(await ask(node, "ap-1", "news")).toMatchObject({ state: "member" });
+});
 
 describe("a member that is asked by the cluster's secret", () => {
   test("tells of its cluster, and whether the asking node is known there", async () => {

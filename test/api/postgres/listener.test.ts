@@ -100,6 +100,18 @@ describe("clients of Postgres", () => {
       });
   });
 
+  it("lose a session without a token when the node begins to require one", async () => {
+    const changing = { ...gate, requiresToken: false };
+    await withClient(
+      async (client) => {
+        await client.query("SELECT * FROM shop");
+        changing.requiresToken = true;
+        await expect(client.query("SELECT * FROM shop")).rejects.toMatchObject({ code: "28000", severity: "FATAL" });
+      },
+      { host: "127.0.0.1", port: await shop.serve(changing), ssl: false },
+    );
+  });
+
   it.each(Object.entries(LOGIN_FAILURES))("learn whether another password would help: %s", (password, [, code]) =>
     expect(withClient(async () => {}, { password })).rejects.toMatchObject({ code }),
   );

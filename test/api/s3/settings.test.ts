@@ -115,7 +115,7 @@ it("a host under s3.domain names its bucket", () =>
       for (const host of ["s3.test", "others3.test", "eu.s3.test"])
         expect((await eu.ask("GET /my.photos/box/k", undefined, { host })).text).toBe("a");
     },
-    { "s3.domain": ".s3.test,eu.s3.test." },
+    { "s3.domain": ".s3.test,eu.s3.test.", "client.names": "others3.test" },
   ));
 
 it("no protection is accepted that wouldn't hold", () =>

@@ -216,7 +216,9 @@ export const caller = z
     auto: z
       .object({ hasAdminToken: z.boolean() })
       .optional()
-      .describe("set if security.clients is auto: only a caller with an administrator's token may add the first issuer"),
+      .describe(
+        "set if security.clients is auto: only a caller with an administrator's token may add the first issuer",
+      ),
   })
   .openapi("Caller", { description: "If `grants` is null, the caller may do everything." });
 export const loggedIn = z.object({ name: z.string() }).openapi("LoggedIn");

@@ -36,6 +36,7 @@ export function ready(api: Api, call: HttpRequest): Response {
   const hasDiskSpace = purpose === "read" || disk.level === "ample" || disk.level === "low";
   const whyUnavailable =
     api.ports.whyClosed ??
+    api.access.whyUndecided ??
     (purpose === "write" && api.upstream?.node === null ? api.upstream.whyCutOff : redirectReason(api));
   const planeReadiness = api.plane.readiness();
   const ok = isReady && planeReadiness.ready && failed === undefined && hasDiskSpace && whyUnavailable === undefined;

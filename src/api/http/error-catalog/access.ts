@@ -21,8 +21,8 @@ export const ACCESS_ERRORS: ErrorSubject = {
         {
           type: "foreign-host",
           status: [403],
-          cause: "The node listens on loopback, and `Host` names another machine.",
-          remedy: "Use `127.0.0.1`, or add the proxy's name to `client.names`.",
+          cause: "The node listens on loopback or needs no token, and `Host` is none of its names.",
+          remedy: "Use the node's IP address, or add the name to `client.names`.",
         },
         {
           type: "foreign-origin",

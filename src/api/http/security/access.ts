@@ -149,7 +149,13 @@ export async function revokeApiToken(api: Api, call: HttpRequest, id: string): P
 export function describeCaller(api: Api, call: HttpRequest): Response {
   checkParameters(parseQuery(call.search), []);
   const { name, grants } = call.caller;
-  const view = { name, clients: api.access.requiresToken ? "tokens" : "open", grants: grants?.map(grantView) ?? null };
+  const { access, config, credentials } = api;
+  const view = {
+    name,
+    clients: access.requiresToken ? "tokens" : "open",
+    grants: grants?.map(grantView) ?? null,
+    auto: config.clients === "auto" ? { hasAdminToken: access.isAdminToken(credentials.shownBy(call)) } : undefined,
+  };
   return jsonResponse(api, call, view, { headers: { "cache-control": "no-store" } });
 }
 

@@ -1,6 +1,7 @@
 import type { BootstrapRequest, BootstrapResponse } from "../../../cluster/bootstrap/messages.ts";
 import { OutcomeUnknown } from "../../../cluster/control-plane/api.ts";
 import { InputError } from "../../../core/kernel/assert.ts";
+import { isOpenToAll } from "../../../runtime/config/config.ts";
 import { Principal } from "../../../security/auth/principal.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";
 import { heardAtMs } from "../cluster/join.ts";
@@ -10,6 +11,9 @@ import { makeJoinToken } from "./join-tokens.ts";
 
 /** The join token's lifetime is short: the node joins at once, or requests another token. */
 export const TOKEN_MS = 60_000;
+
+const NEEDS_JOIN_TOKEN =
+  "its cluster requires tokens, and has no cluster.secret_file: run `starling join` with a token from `starling token create --join`";
 
 /** `POST /cluster/invite`: describes the cluster to a node that has the cluster's secret, or gives that node a join token. */
 export async function invite(api: Api, call: HttpRequest): Promise<Response> {
@@ -33,6 +37,9 @@ async function respondToBootstrap(
   const { node } = api.replica;
   const { state } = api.plane;
   if (!state) return { node, state: "unable", why: "it has not heard yet what its cluster agreed on" };
+  // Nodes without a secret file use a public secret, which proves nothing.
+  if (wants === "token" && api.access.requiresToken && isOpenToAll(api.config.settings))
+    return { node, state: "unable", why: NEEDS_JOIN_TOKEN };
   if (wants === "token") return issueJoinToken(api, call, requester);
   const silentMs = api.env.clock.wallMs() - heardAtMs(api, requester);
   const isMember = state.members.has(requester);

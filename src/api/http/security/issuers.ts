@@ -1,9 +1,11 @@
 import { z } from "@hono/zod-openapi";
+import { InputError } from "../../../core/kernel/assert.ts";
 import { ProblemError } from "../../../core/kernel/problem-error.ts";
 import { agreedIssuerSchema, type Issuer, issuerSchema, SKEW_MS_USUAL } from "../../../core/metadata/issuers.ts";
 import { count, name } from "../../../core/metadata/schemas.ts";
 import { sorted } from "../../../core/metadata/state.ts";
 import { check, type View } from "../../../db/api.ts";
+import { whyIssuerChangeIsRefused } from "../../../security/auth/issuer-changes.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";
 import { type Api, baseHeaders, jsonResponse, rfc3339 } from "../handler/api.ts";
 import { checkWrite, commitChange, readSmallJson, redirectToLeader, stateOf, versionTag } from "../handler/control.ts";
@@ -32,6 +34,18 @@ export const issuerView = z
   })
   .openapi("Issuer");
 export const issuersView = z.object({ version: count, issuers: z.array(issuerView) }).openapi("Issuers");
+
+export const ISSUER_PATH = "/v1/issuers/{id}";
+
+/** Throws 403 if a request for one issuer would lock its caller out, or open the cluster. It runs at the node that has authenticated
+ *  the caller, before a follower forwards the request. */
+export function checkIssuerChange(api: Api, call: HttpRequest, issuer: string): void {
+  if (api.config.clients !== "auto" || (call.method !== "PUT" && call.method !== "DELETE")) return;
+  const change = { issuer, isRemoval: call.method === "DELETE" };
+  const hasAdminToken = api.access.isAdminToken(api.credentials.shownBy(call));
+  const why = whyIssuerChangeIsRefused(stateOf(api).issuers, change, hasAdminToken);
+  if (why !== null) throw new InputError("forbidden", why);
+}
 
 /** `GET /v1/issuers`. */
 export function listIssuers(api: Api, call: HttpRequest): Response {

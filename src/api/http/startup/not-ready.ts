@@ -15,13 +15,13 @@ import { answerOffer } from "./offer.ts";
 
 /** The HTTP API of a node that belongs to no cluster yet. It reports that the node is alive, and what the node is waiting for. */
 export function makeStartupApi(
-  { node, client }: Pick<Config, "node" | "client">,
+  { node, client, clients }: Pick<Config, "node" | "client" | "clients">,
   { cryptography }: Pick<Env, "cryptography">,
   why: () => string,
   { open, offers }: Pick<Wait<unknown>, "open" | "offers"> = {},
 ): HttpHandler {
   const origins = new Origins({ client });
-  const guard = makeGuard({ client }, origins);
+  const guard = makeGuard({ client }, origins, { needsNoToken: () => clients !== "tokens" });
   let calls = 0;
   return async (request, body, connection) => {
     calls += 1;

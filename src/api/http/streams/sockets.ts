@@ -156,6 +156,8 @@ class EditorRights {
   #close: (() => void) | null = null;
   #isOpen = false;
   #isAuthenticated = false;
+  /** True if a caller got all rights because the node required no token. */
+  #reliesOnOpenNode = false;
   /** The credentials presented so far, with the principal of each. Each has a reservation (`seat`) while the socket is open. */
   readonly #credentials = new Map<Credential, { holder: Principal; seat: StreamReservation | null }>();
 
@@ -189,6 +191,7 @@ class EditorRights {
       this.#credentials.set(credential, { holder: principal, seat });
     }
     this.#isAuthenticated = true;
+    this.#reliesOnOpenNode ||= !this.#access.requiresToken && !principal.isPerson;
     return { editor: { author: principal.name, requestId: this.#requestId }, mayWrite };
   }
 
@@ -257,6 +260,7 @@ class EditorRights {
   /** Adopts the current rights of each credential, as long as they cover the same keys and fit the reservation. */
   #renew(): RecheckResult {
     let compared = 0;
+    if (this.#reliesOnOpenNode && this.#access.requiresToken) return { hasEnded: true, compared };
     for (const [credential, entry] of this.#credentials) {
       const current = this.#access.holderOf(credential, entry.holder);
       if (current === entry.holder) continue;
