@@ -7,6 +7,8 @@ const pathIn = (dataDir: string): string => join(dataDir, "security", "clients")
 /** Stores whether clients must present a token, when a node bootstraps or joins a secured cluster, or joins through a member that requires
  *  tokens. If the node is later started without this setting, it must not be open to everybody. */
 export function saveClientAuth(dataDir: string, clients: Values["security.clients"]): void {
+  // The default needs no file, and 0.2.0 can't read this value.
+  if (clients === "auto") return;
   writeSecretFile(pathIn(dataDir), `${clients}\n`);
 }
 

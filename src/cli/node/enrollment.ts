@@ -78,7 +78,7 @@ export async function enterCluster(values: Values, entry: Entry): Promise<Entere
     const { authority: authorities, ...rest } = securityOf(welcome, client.url);
     saveCredentials(dataDir, { ...rest, authorities, authorityKeys: "", key: keys.privateKey, takesPlain: false });
     saveClientAuth(dataDir, values["security.clients"]);
-  } else if (welcome.clients === "tokens") saveClientAuth(dataDir, welcome.clients);
+  } else if (welcome.clients === "tokens" && !welcome.auto) saveClientAuth(dataDir, welcome.clients);
   const { version, lostShards = [] } = welcome;
   return { own: saveOwnCluster(dataDir, own), node: request.node.id, version, lostShards, off };
 }

@@ -1,5 +1,6 @@
 import { chmodSync, readdirSync, statSync } from "node:fs";
 import { join } from "node:path";
+import { CliError, EXIT } from "../framework/exit.ts";
 
 const OTHERS = 0o077;
 /** The mode bit of a shared directory, such as /tmp. */
@@ -9,7 +10,8 @@ const NODE_FILES =
   /^(?:(?:data|lock)\.db|consensus\.|cluster\.json|admin-token|node\.(?:log|toml)|(?:audit|commits|copies|queries|security|staged)$)/;
 
 /** Makes sure that only the user of this process can read the data directory and all files that the process writes from now on. Older
- *  versions made files that every user of the machine could read. Returns the reason if the user has no right to change this; else null. */
+ *  versions made files that every user of the machine could read. Returns the reason if the user has no right to change this; else null.
+ *  Throws a CliError if the store then stays readable for all users. */
 export function keepPrivate(dataDir: string): string | null {
   process.umask(OTHERS);
   try {
@@ -25,7 +27,21 @@ export function keepPrivate(dataDir: string): string | null {
     }
     return null;
   } catch (error) {
-    return error instanceof Error ? error.message : String(error);
+    const reason = error instanceof Error ? error.message : String(error);
+    if (!isReadableByAll(dataDir)) return reason;
+    throw new CliError(
+      EXIT.failed,
+      `every user of this machine can read the data in ${dataDir}, and this node can't change that (${reason}): give the directory to ` +
+        "the node's user with chown -R, or run chmod -R o= on it",
+    );
+  }
+}
+
+function isReadableByAll(dataDir: string): boolean {
+  try {
+    return (statSync(dataDir).mode & 0o001) !== 0 && (statSync(join(dataDir, "data.db")).mode & 0o004) !== 0;
+  } catch {
+    return false; // there is no store, or not even this user can reach it
   }
 }
 
