@@ -1,3 +1,7 @@
+import { randomUUID } from "node:crypto";
+import { rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
 import fc from "fast-check";
 import { afterAll, afterEach } from "vitest";
 import { cpuMsWithChildren } from "./cpu-times.ts";
@@ -7,6 +11,10 @@ import { isolateFromAws } from "./without-aws.ts";
 // Vitest runs this before each test file. It sets defaults, and measures the file's CPU time for .ci/count.reporter.mjs.
 
 isolateFromAws(process.env);
+// Nodes record their data directories here. Test files must neither share these records, nor write them to the user's home.
+const stateHome = join(tmpdir(), `starling-state-${randomUUID()}`);
+process.env.XDG_STATE_HOME = stateHome;
+afterAll(() => rmSync(stateHome, { recursive: true, force: true }));
 fc.configureGlobal({ seed: SEED });
 // Simulated nodes have 8 partitions. With the 64 of real nodes (SIM_PARTITION_BITS=6), an idle cluster costs more than twice as much.
 process.env.SIM_PARTITION_BITS ??= "3";

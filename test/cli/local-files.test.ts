@@ -122,13 +122,13 @@ describe("what is kept of who else is in the cluster", () => {
   const ME = { node: "us", cluster: "birds" };
   const seeds = ["10.0.0.1:7002"];
 
-  test("speaks against founding in an empty directory; who was alone may begin anew", () => {
+  test("makes the node of an empty directory wait, unless it was alone", () => {
     const data = join(folder, "data");
     expect(lastRunOfEmptyDir(data)).toBeNull();
     saveLastRun(data, { ...ME, others: ["10.0.0.1:7001"] });
     expect(lastRunOfEmptyDir(data)).toEqual({ ...ME, others: ["10.0.0.1:7001"], hadDisk: false });
     saveLastRun(data, { ...ME, others: [] });
-    expect([lastRunOfEmptyDir(data), existsSync(lastRunPath(data))]).toEqual([null, false]);
+    expect([lastRunOfEmptyDir(data), existsSync(lastRunPath(data))]).toEqual([null, true]);
     saveLastRun(data, { ...ME, cluster: null, others: ["http://10.0.0.1:7001"] });
     expect(lastRunOfEmptyDir(data)).toMatchObject({ cluster: null });
     for (const text of ["", "[]", "null", '{"node":7}', '{"node":"us","cluster":"birds"}']) {

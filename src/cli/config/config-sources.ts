@@ -1,4 +1,5 @@
 import { networkInterfaces } from "node:os";
+import { resolve } from "node:path";
 import type { Command } from "commander";
 import { Option } from "commander";
 import { addressesToAdvertise, type MachineAddress } from "../../runtime/config/advertised-address.ts";
@@ -15,12 +16,12 @@ import {
 import { badConfig, type Effective, resolveSettings, type Sources } from "../../runtime/config/resolve.ts";
 import type { Setting, SettingName, Values } from "../../runtime/config/settings.ts";
 import { SETTING_NAMES, SETTINGS } from "../../runtime/config/settings.ts";
-import { CliError, EXIT } from "../framework/exit.ts";
-import { bytesIfThere, tomlOf } from "../framework/text-file.ts";
+import { CliError } from "../framework/exit.ts";
 import { readClientAuth } from "../node/client-auth-file.ts";
 import { hasData, readOwnCluster } from "../node/cluster-file.ts";
 import { credentialSettings } from "../node/credential-files.ts";
 import { lastRunOfEmptyDir } from "../node/last-run.ts";
+import { readConfigFile, strandedPaths } from "./config-file.ts";
 
 // Gathers a node's settings from its file, the environment and flags.
 
@@ -84,15 +85,24 @@ function gather(command: Command, willBeSecure: (given: Values) => boolean): Gat
     ),
   };
   const given = resolveSettings(sources);
+  const stranded = strandedPaths(given);
+  if (stranded.length > 0) throw badConfig(stranded);
   const isSecure = willBeSecure(given.values);
   return { effective: withStoredSettings(sources, given, isSecure), isSecure };
 }
 
 function checked({ effective, isSecure }: Gathered): Effective {
-  const problems = isSecure ? problemsOf(effective.values, true) : problemsOf(effective.values);
+  const values = withComparablePaths(effective.values);
+  const problems = isSecure ? problemsOf(values, true) : problemsOf(values);
   if (problems.length > 0) throw badConfig([...unmountedDiskHint(effective.values["node.data_dir"]), ...problems]);
   if (ownClusterIfReadable(effective.values["node.data_dir"])?.role === "follower") mustSuitFollower(effective.values);
   return effective;
+}
+
+/** The key file must lie outside the data directory, also if only one of the two paths is relative. */
+function withComparablePaths(values: Values): Values {
+  const { "node.data_dir": dataDir, "security.key_file": keyFile } = values;
+  return { ...values, "node.data_dir": resolve(dataDir), "security.key_file": keyFile && resolve(keyFile) };
 }
 
 /** A damaged cluster.json is reported by the command that needs it. */
@@ -161,8 +171,4 @@ function quoted(text: string): string {
   return /^[\w@%+=:,./-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`;
 }
 
-export function readConfigFile(path: string): { path: string; text: string } {
-  const bytes = bytesIfThere(path);
-  if (bytes === null) throw new CliError(EXIT.usage, `there is no configuration file ${path}`);
-  return { path, text: tomlOf(path, bytes) };
-}
+export { readConfigFile };

@@ -10,6 +10,7 @@ import { withAllocatorDefaults } from "../../runtime/config/allocator.ts";
 import { parseLogLine, prettyLine } from "../../runtime/logging/log-line.ts";
 import { CliError, EXIT } from "../framework/exit.ts";
 import { writeSecretFile } from "../node/cluster-file.ts";
+import { lastRunPath } from "../node/last-run.ts";
 import { memoryVariable } from "./dev-memory.ts";
 import { DEV_HOST, type DevNode, type DevPlan, nodeToml, otherBasePort, planPath } from "./dev-plan.ts";
 
@@ -51,7 +52,8 @@ interface Child {
 
 /** Removes only the files that a dev cluster has made in its directory. */
 export function removeDevData(plan: DevPlan): void {
-  for (const { dataDir } of plan.nodes) rmSync(dataDir, { recursive: true, force: true });
+  for (const { dataDir } of plan.nodes)
+    for (const path of [dataDir, lastRunPath(dataDir)]) rmSync(path, { recursive: true, force: true });
   rmSync(planPath(plan.dataDir), { force: true });
 }
 

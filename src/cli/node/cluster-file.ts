@@ -124,6 +124,11 @@ export function hasData(dataDir: string): boolean {
   return dataIn(dataDir) !== null;
 }
 
+/** True if a node has used the directory, or `starling init` or `join` has prepared it. */
+export function isInUse(dataDir: string): boolean {
+  return hasData(dataDir) || existsSync(pathIn(dataDir));
+}
+
 function dataIn(dataDir: string): string | null {
   return DATA_FILES.map((file) => join(dataDir, file)).find((path) => existsSync(path)) ?? null;
 }

@@ -8,23 +8,30 @@ import {
 import { Invitations } from "../../cluster/bootstrap/invitations.ts";
 import { RESPONSE_BYTES_MAX } from "../../cluster/bootstrap/shared-secret.ts";
 import type { Wait } from "../../cluster/bootstrap/wait.ts";
-import { DEFAULT_NAME, isOpenToAll, type OwnCluster } from "../../runtime/config/config.ts";
+import { isOpenToAll, type OwnCluster } from "../../runtime/config/config.ts";
+import type { Effective } from "../../runtime/config/resolve.ts";
 import type { Values } from "../../runtime/config/settings.ts";
 import { address as addressKind } from "../../runtime/config/value-parsers.ts";
 import type { Address } from "../../runtime/env/env.ts";
 import { CliError, EXIT } from "../framework/exit.ts";
 import { readIfThere, readOwnCluster } from "./cluster-file.ts";
+import { signOfEarlierCluster } from "./earlier-cluster.ts";
 import { bootstrapCluster, enterCluster } from "./enrollment.ts";
 import { lastRunOfEmptyDir } from "./last-run.ts";
 
 /** Lets a node with an empty data directory look for its cluster among the nodes that it expects.
  *  @param isAnew the operator wants a new cluster, even if there was an earlier one */
-export function searchFor(values: Values, isAnew: boolean, env: ClusterDiscoveryOptions["env"]): Wait<OwnCluster> {
+export function searchFor(
+  effective: Effective,
+  isAnew: boolean,
+  env: ClusterDiscoveryOptions["env"],
+): Wait<OwnCluster> {
+  const { values } = effective;
   const { "node.id": self, "node.data_dir": dataDir, "cluster.expect": expected } = values;
   const secret = secretOf(values);
   const before = lastRunOfEmptyDir(dataDir)?.cluster ?? null;
   const cluster = values["cluster.name"];
-  const actions = bootstrapActions(values, env);
+  const actions = { ...bootstrapActions(values, env), lookBack: () => signOfEarlierCluster(effective) };
   const search = new ClusterDiscovery({ self, cluster, before, isAnew, expected, secret, ways: actions, env });
   return {
     why: () => search.why,
@@ -62,6 +69,7 @@ export async function joinBySecret(
       // Anybody can make an offer, so an offer never replaces another node, and never bootstraps a cluster.
       join: (member, token) => actions.join(member, token, null),
       found: () => Promise.reject(new Error("no member answers there")),
+      lookBack: () => Promise.resolve(null),
     },
     env,
   });
@@ -77,7 +85,7 @@ export function secretOf(values: Values): () => string | null {
   return () => readIfThere(values["cluster.secret_file"])?.trim() || null;
 }
 
-function bootstrapActions(values: Values, { log }: ClusterDiscoveryOptions["env"]): BootstrapActions {
+function bootstrapActions(values: Values, { log }: ClusterDiscoveryOptions["env"]): Omit<BootstrapActions, "lookBack"> {
   return {
     ask,
     async join(member, token, replace) {
@@ -99,25 +107,7 @@ function bootstrapActions(values: Values, { log }: ClusterDiscoveryOptions["env"
       if (isOpenToAll(values)) await bootstrapCluster(values, false, values["gossip.label"]);
       else await bootstrapCluster(values, true);
     },
-    lookBack: () => backupIn(values),
   };
-}
-
-/** If a cluster with this name has backups, returns a message that advises against bootstrapping another. Null if there is no such backup,
- *  or no backup target. Rejects with an Error if the target can't be read. */
-async function backupIn(values: Values): Promise<string | null> {
-  const target = values["backup.to"];
-  if (target === "") return null;
-  const { Archive } = await import("../../cluster/backup/archive/archive.ts");
-  const { realArchives } = await import("../../runtime/env/real/backup-targets/targets.ts");
-  const name = values["cluster.name"] ?? DEFAULT_NAME;
-  const clusters = await Archive.clusters({ archives: realArchives }, realArchives.open(target));
-  const backedUp = clusters.find((cluster) => cluster.name === name);
-  if (!backedUp) return null;
-  return (
-    `${target} has backups of a cluster ${name}, the newest of ${new Date(backedUp.lastMs).toISOString()}, and none of its nodes responds. ` +
-    `Restore it (\`starling restore --from ${target} --into ${values["node.data_dir"]}\`), or start this node once with --anew to bootstrap another one`
-  );
 }
 
 /** Members speak HTTPS, and nodes without a cluster HTTP. No certificate is trusted here: the secret authenticates the response. */

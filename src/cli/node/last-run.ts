@@ -1,4 +1,4 @@
-import { rmSync, statSync } from "node:fs";
+import { statSync } from "node:fs";
 import { dirname, resolve } from "node:path";
 import { CliError, EXIT } from "../framework/exit.ts";
 import { readIfThere, writeSecretFile } from "./cluster-file.ts";
@@ -38,11 +38,6 @@ export function readLastRun(dataDir: string): LastRun | null {
 /** Stores the state. Throws a CliError if that fails: the node's user may not be allowed to write beside the directory. */
 export function saveLastRun(dataDir: string, past: Omit<LastRun, "hadDisk">): void {
   const lastRun: LastRun = { ...past, hadDisk: isDisk(dataDir) };
-  // A node that was alone, and not on a disk of its own, may start over: an empty directory then means that somebody emptied it on purpose.
-  if (!isWorthStoring(lastRun)) {
-    rmSync(lastRunPath(dataDir), { force: true });
-    return;
-  }
   try {
     writeSecretFile(lastRunPath(dataDir), `${JSON.stringify(lastRun, null, 2)}\n`);
   } catch (error) {
@@ -55,14 +50,10 @@ export function saveLastRun(dataDir: string, past: Omit<LastRun, "hadDisk">): vo
   }
 }
 
-/** Returns the last run if it is a reason not to bootstrap a cluster in this empty directory; otherwise null. */
+/** Returns the last run if the node of this empty directory has something to wait for: other members, or its disk. Otherwise null. */
 export function lastRunOfEmptyDir(dataDir: string): LastRun | null {
   const past = readLastRun(dataDir);
   return past !== null && (hadOthers(past) || (past.hadDisk && !isDisk(dataDir))) ? past : null;
-}
-
-function isWorthStoring(past: LastRun): boolean {
-  return hadOthers(past) || past.hadDisk;
 }
 
 function hadOthers({ cluster, others }: LastRun): boolean {

@@ -16,17 +16,20 @@ import type { Config } from "../../runtime/config/types.ts";
 import type { Env } from "../../runtime/env/env.ts";
 import { effectiveSettings, environmentNow, lineOf, startSettings, withSettings } from "../config/config-sources.ts";
 import { withExamples } from "../framework/context.ts";
-import { CliError } from "../framework/exit.ts";
+import { CliError, EXIT } from "../framework/exit.ts";
 import { printNotes } from "../output/output.ts";
 import { mustNotBePartlyRestored } from "../restore/unfinished-marker.ts";
 import {
   clusterOfData,
   hasData,
   hasRunAsMember,
+  isInUse,
   mustNotHaveLostOnlyStore,
   ownCluster,
   readOwnCluster,
 } from "./cluster-file.ts";
+import { mustBeFirstCluster, signOfEarlierCluster } from "./earlier-cluster.ts";
+import { rememberDataDir } from "./known-directories.ts";
 import { lastRunOfEmptyDir } from "./last-run.ts";
 
 // `starling node`: runs a node with the settings from its file, the environment and flags.
@@ -47,7 +50,7 @@ export function nodeCommand(runNode: RunNode, waitFor: WaitFor): Command {
     )
     .option(
       "--anew",
-      "start empty although all data is lost: a single node without its store, or, with cluster.expect, a cluster whose nodes are all lost",
+      "start empty, although the node has lost its store, or backups or an earlier run show that it had a cluster",
     )
     .action(async ({ anew = false }: { anew?: boolean }, self: Command) => {
       const effective = startSettings(self);
@@ -58,15 +61,16 @@ export function nodeCommand(runNode: RunNode, waitFor: WaitFor): Command {
       if (!anew) mustNotHaveLostOnlyStore(values["node.data_dir"]);
       const unread = unreadWarning(environmentNow());
       const warnings = [...(values["security.insecure"] ? [INSECURE] : []), ...(unread === null ? [] : [unread])];
-      if (!needsOwnCluster(values))
-        return runNode(withPast(makeConfig(values, null, isLost(effective)), anew), warnings, () =>
-          reread(self, effective),
-        );
+      const run = (config: Config, atStart: Effective): Promise<void> => {
+        rememberDataDir(atStart.values);
+        return runNode(withPast(config, anew), warnings, () => reread(self, atStart));
+      };
+      if (!needsOwnCluster(values)) return run(await configOfNamedCluster(effective, anew), effective);
       const own = await clusterIn(effective, self, waitFor, anew);
       if (!own) return;
       // Read the settings again: the stored ones, including the certificate, may have arrived while the node waited for its cluster.
       const atStart = startSettings(self);
-      await runNode(withPast(makeConfig(atStart.values, own), anew), warnings, () => reread(self, atStart));
+      await run(makeConfig(atStart.values, own), atStart);
     });
   return withExamples(
     command,
@@ -74,6 +78,18 @@ export function nodeCommand(runNode: RunNode, waitFor: WaitFor): Command {
     ["from a file, another port", "node --config starling.toml --client.bind 127.0.0.1:8001"],
     ["beside a serf agent", "node --cluster.seeds 127.0.0.1:7946 --cluster.bootstrap_expect 1"],
   );
+}
+
+/** For settings that name the cluster. After an earlier cluster, a node without data refuses to start alone, and waits for its peers'
+ *  data if it has peers. */
+async function configOfNamedCluster(effective: Effective, isAnew: boolean): Promise<Config> {
+  const config = makeConfig(effective.values, null, isLost(effective));
+  const { node, cluster } = config;
+  if (isAnew || cluster.start.kind === "joined" || isInUse(node.dataDir)) return config;
+  const sign = await signOfEarlierCluster(effective);
+  if (sign === null) return config;
+  if (cluster.start.kind !== "expect" && cluster.owners.length === 1) throw new CliError(EXIT.failed, sign);
+  return { ...config, node: { ...node, ifStoreIsNew: "lost" } };
 }
 
 /** Adds what a new store would mean in this data directory. */
@@ -124,10 +140,14 @@ async function clusterIn(
   if (own) return own;
   if (joinsByItself(values)) {
     const { searchFor } = await import("./discovery.ts");
-    return waitFor((env) => searchFor(values, isAnew, env), configOfNode(values, "", true));
+    return waitFor((env) => searchFor(effective, isAnew, env), configOfNode(values, "", true));
   }
+  if (isAnew && mayBootstrapAlone(values)) return ownCluster(dataDir);
   const why = whyNotToBootstrap(effective, self);
-  if (why === null) return ownCluster(dataDir);
+  if (why === null) {
+    await mustBeFirstCluster(effective);
+    return ownCluster(dataDir);
+  }
   const { waitForOperator } = await import("./offers.ts");
   const secureValues = (): Values => effectiveSettings(self, true).values;
   return waitFor((env) => waitForOperator(values, secureValues, why, env), configOfNode(values, "", true));

@@ -15,11 +15,18 @@ export interface Sources {
   /** Addresses that were found on this machine (advertised-address.ts). */
   readonly machine?: ReadonlyMap<SettingName, string>;
   readonly kept?: ReadonlyMap<SettingName, string>;
-  readonly file?: { readonly path: string; readonly text: string };
+  readonly file?: ConfigFile;
   readonly environment: ReadonlyMap<string, string>;
   readonly flags: ReadonlyMap<SettingName, string>;
   /** True if the data directory has a cluster that no list of other machines has formed. */
   readonly isFormedOtherwise?: (dataDir: string) => boolean;
+}
+
+export interface ConfigFile {
+  readonly path: string;
+  readonly text: string;
+  /** Makes a path of this file absolute. Absent if the file lies in no folder. */
+  readonly locate?: (path: string) => string;
 }
 
 /** `from`: "default", "this machine", the file's path, the variable's name, or the flag. */
@@ -28,6 +35,8 @@ export interface EffectiveSetting {
   readonly value: unknown;
   readonly shown: string;
   readonly from: string;
+  /** The relative path, if `value` was made absolute from the configuration file's folder. */
+  readonly asWritten?: string;
 }
 
 export interface Effective {
@@ -38,6 +47,7 @@ export interface Effective {
 interface RawSetting {
   readonly raw: unknown;
   readonly from: string;
+  readonly asWritten?: string;
 }
 
 /** Merges the sources. Throws one InputError `bad-config` that lists all problems. */
@@ -70,13 +80,13 @@ function parseAll(rawSettings: ReadonlyMap<SettingName, RawSetting>, problems: s
   const settings: EffectiveSetting[] = [];
   for (const name of SETTING_NAMES) {
     const setting: Setting<unknown> = SETTINGS[name] as Setting<unknown>;
-    const { raw, from } = rawSettings.get(name) ?? { raw: setting.fallback, from: "default" };
+    const { raw, ...origin }: RawSetting = rawSettings.get(name) ?? { raw: setting.fallback, from: "default" };
     try {
       const value = raw === null ? null : setting.kind.parse(raw);
-      settings.push({ name, value, shown: shownValue(name, value), from });
+      settings.push({ name, value, shown: shownValue(name, value), ...origin });
     } catch (error) {
       if (!(error instanceof InputError)) throw error;
-      problems.push(`${name} (${from}): ${error.message}`);
+      problems.push(`${name} (${origin.from}): ${error.message}`);
     }
   }
   if (problems.length > 0) throw badConfig(problems);
@@ -92,11 +102,7 @@ function isSetting(name: string): name is SettingName {
   return (SETTING_NAMES as readonly string[]).includes(name);
 }
 
-function readFile(
-  file: { path: string; text: string },
-  rawSettings: Map<SettingName, RawSetting>,
-  problems: string[],
-): void {
+function readFile(file: ConfigFile, rawSettings: Map<SettingName, RawSetting>, problems: string[]): void {
   let document: Map<string, unknown>;
   try {
     document = new Map(Object.entries(parseToml(file.text)));
@@ -105,6 +111,8 @@ function readFile(
     problems.push(`${file.path}:${error.line}:${error.column}: ${error.message.split("\n")[0]}`);
     return;
   }
+  if (!rawSettings.has("node.data_dir"))
+    rawSettings.set("node.data_dir", located(file, "node.data_dir", SETTINGS["node.data_dir"].fallback, "default"));
   for (const [section, table] of document) {
     if (typeof table !== "object" || table === null || Array.isArray(table)) {
       problems.push(unknownName(file.path, section));
@@ -112,10 +120,17 @@ function readFile(
     }
     for (const [key, raw] of Object.entries(table)) {
       const name = `${section}.${key}`;
-      if (isSetting(name)) rawSettings.set(name, { raw, from: file.path });
+      if (isSetting(name)) rawSettings.set(name, located(file, name, raw, file.path));
       else problems.push(...keysIn(name, raw).map((fullName) => unknownName(file.path, fullName)));
     }
   }
+}
+
+/** Makes a path relative to the file's folder. Other values stay as they are. */
+function located({ locate }: ConfigFile, name: SettingName, raw: unknown, from: string): RawSetting {
+  if (!locate || typeof raw !== "string" || !SETTINGS[name].kind.isPath?.(raw)) return { raw, from };
+  const absolute = locate(raw);
+  return absolute === raw ? { raw, from } : { raw: absolute, from, asWritten: raw };
 }
 
 /** The full names of the keys in a table such as `[cluster.consensus]`, or the name itself if it has none. */

@@ -17,6 +17,8 @@ import {
   oneOf,
   origins,
   owners,
+  path,
+  pathOrUrl,
   redisBucket,
   region,
   regionAddresses,
@@ -79,7 +81,7 @@ export const SETTINGS = {
   "node.region": setting(region, "local", "the region that this node is in"),
   "node.zone": setting(text(32), "", "a part of the region that can fail as a whole, such as a data centre"),
   "node.labels": setting(nodeLabels, "", "free labels for status, console and metrics: rack=r7,team=search"),
-  "node.data_dir": setting(text(4096), ".starling/node", "the directory for this node's data"),
+  "node.data_dir": setting(path, ".starling/node", "the directory for this node's data"),
 
   "client.bind": setting(address, "127.0.0.1:7001", "address of the HTTP API (TCP)"),
   "client.advertise": optional(address, "address at which clients reach this node", "client.bind"),
@@ -264,7 +266,7 @@ export const SETTINGS = {
     "Kubernetes API for the services in cluster.seeds; inside a pod, found by itself",
   ),
   "cluster.kubernetes_credentials": setting(
-    text(4096),
+    path,
     "/var/run/secrets/kubernetes.io/serviceaccount",
     "directory with the files token and ca.crt for the Kubernetes API",
   ),
@@ -276,7 +278,7 @@ export const SETTINGS = {
   ),
   // docs/operate/security.md says what an attacker can do with this secret.
   "cluster.secret_file": setting(
-    text(4096),
+    path,
     "",
     "file with a secret that all nodes share: nodes that have it may join without a token",
   ),
@@ -387,22 +389,18 @@ export const SETTINGS = {
   ),
 
   // Changed files are used from the next connection on.
-  "security.tls_cert": setting(text(4096), "", "PEM file: this node's certificate, for its clients and peers"),
-  "security.tls_key": setting(text(4096), "", "PEM file: the certificate's key"),
-  "security.tls_ca": setting(text(4096), "", "PEM file: the authority of all nodes' certificates"),
+  "security.tls_cert": setting(path, "", "PEM file: this node's certificate, for its clients and peers"),
+  "security.tls_key": setting(path, "", "PEM file: the certificate's key"),
+  "security.tls_ca": setting(path, "", "PEM file: the authority of all nodes' certificates"),
   // This must not be the authority of the nodes: otherwise a client's certificate could pass as a node's.
   "security.client_ca": setting(
-    text(4096),
+    path,
     "",
     "PEM file: the authority of clients' certificates; without it, clients can only show tokens",
   ),
   // docs/operate/encryption.md describes the file. It must lie outside the data directory, so that no copy of that directory contains the
   // keys.
-  "security.key_file": setting(
-    text(4096),
-    "",
-    "file with the keys of encrypted buckets, one line for each: BUCKET KEY",
-  ),
+  "security.key_file": setting(path, "", "file with the keys of encrypted buckets, one line for each: BUCKET KEY"),
   "security.key_command": setting(
     text(4096),
     "",
@@ -434,10 +432,10 @@ export const SETTINGS = {
   "security.any_origin": live(boolean, "false", "allow client.allowed_origins = * on a node that is not on loopback"),
 
   // All nodes need the same four settings, because any of them may make the next backup.
-  "backup.to": live(text(4096), "", "where backups go: a directory, or s3://bucket/prefix; empty: nowhere"),
+  "backup.to": live(pathOrUrl, "", "where backups go: a directory, or s3://bucket/prefix; empty: nowhere"),
   "backup.every": live(duration(1000), "15m", "how often a backup is made, at least"),
   "backup.keep": live(duration(HOUR_MS, 3_650 * DAY_MS), "30d", "how far back the data can be restored"),
-  "backup.key_file": live(text(4096), "", "file with a key of 32 bytes in base64, which encrypts all backup files"),
+  "backup.key_file": live(path, "", "file with a key of 32 bytes in base64, which encrypts all backup files"),
 
   "log.level": live(
     oneOf("debug", "info", "warn", "error", "silent"),

@@ -18,6 +18,8 @@ import { formatDuration, formatSize, parseDurationMs, parseSizeBytes } from "./u
 export interface ValueParser<T> {
   parse(raw: unknown): T;
   show(value: T): string;
+  /** Present if the setting can be a path. True if this text is one, and not empty or a URL. */
+  isPath?(raw: string): boolean;
 }
 
 export interface Owner {
@@ -50,6 +52,15 @@ export function text(maxBytes: number): ValueParser<string> {
     show: (value) => value,
   };
 }
+
+/** A file or a directory. Empty: none. */
+export const path: ValueParser<string> = { ...text(4096), isPath: (raw) => raw !== "" };
+
+/** A directory, or a URL. The backup target decides what a leading `~` means. */
+export const pathOrUrl: ValueParser<string> = {
+  ...path,
+  isPath: (raw) => !/^(?:$|[a-z][a-z0-9+.-]*:|~(?:\/|$))/i.test(raw),
+};
 
 export const nodeId: ValueParser<NodeId> = {
   parse: (raw) => parseNodeId(asText(raw, "a node's name: a-z, 0-9 and -, at most 32")),
