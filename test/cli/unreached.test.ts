@@ -55,7 +55,7 @@ test("`health` tells why a node gives no report", async () => {
 
 test.each([
   [["ap", "us"], 0, /^$/],
-  [["ap"], 0, /nothing was compared with us:/],
+  [["ap"], EXIT.failed, /nothing was compared with us:/],
   [[], EXIT.failed, /nothing was compared with ap, us:/],
 ])("`sync` that has reached %j names the other peers", async (reached: string[], code, notes) => {
   const ran = await runAgainst(({ method }, response) => {

@@ -27,11 +27,11 @@ function cuts(): Promise<unknown[]> {
 }
 
 test("they do it on all nodes that are, and name the others", async () => {
-  const stderr = `not changed, because not in dev mode: ${cluster.node("us").url}\n`;
-  expect(await starling("dev", "cut", "eu", "ap")).toEqual({ code: 0, stdout: "cut: eu–ap\n", stderr });
+  const stderr = `starling: not changed, because not in dev mode: ${cluster.node("us").url}\n`;
+  expect(await starling("dev", "cut", "eu", "ap")).toEqual({ code: 1, stdout: "cut: eu–ap\n", stderr });
   expect(await cuts()).toEqual([[["eu", "ap"]], [["eu", "ap"]]]);
   const healed = "nothing is cut: every region reaches every other\n";
-  expect(await starling("dev", "heal")).toEqual({ code: 0, stdout: healed, stderr });
+  expect(await starling("dev", "heal")).toEqual({ code: 1, stdout: healed, stderr });
   expect(await cuts()).toEqual([[], []]);
   expect((await starling("dev", "cut", "eu")).stdout).toMatch(/^cut: (?=.*eu–ap)(?=.*eu–us)/);
 });

@@ -172,7 +172,9 @@ describe("damage in the file of a node that is alone", () => {
     await expect.poll(health, { timeout: 30_000 }).toContain("starling repair --accept");
     expect((await starling("repair", "--accept", "--dry-run")).stdout).toMatch(/would be accepted.*\nlost: "b\/lost"/);
     expect(await health()).toContain("1 damaged leaves");
-    expect((await starling("repair", "--accept")).stdout).toMatch(/are accepted.*\nlost: "b\/lost"\n.*--bucket b/);
+    expect((await starling("repair", "--accept", "--yes")).stdout).toMatch(
+      /are accepted.*\nlost: "b\/lost"\n.*--bucket b/,
+    );
     expect([await statusOf("lost"), await statusOf("kept")]).toEqual([404, 200]);
     expect(await health()).toContain("no damaged leaf");
     const audited = await (await fetch(`${eu.url}/v1/audit?what=repair.accepted`)).json();

@@ -60,7 +60,9 @@ describe.skipIf(CHROMIUM === "")("in a browser (skipped without chromium)", () =
     await expect.poll(ways, SLOW).toMatch(/^gru → \w+ → syd,syd → \w+ → gru$/);
     await expect.poll(() => page.locator(".map text", { hasText: /\d s/ }).count(), SLOW).toBe(REGIONS - 1);
     await expect.poll(async () => (await fetch(`${gru}/v1/kv/demo/way`)).text(), SLOW).toBe("round the cut");
-    expect(await starling(gru, "sync")).toMatch(/^syd\t.*\t(?:eu|us|ap|sjc)$/m);
+    // The command fails if it can't compare with syd directly, and prints the table either way.
+    const peers = await starling(gru, "sync").catch((error: { stdout: string }) => error.stdout);
+    expect(peers).toMatch(/^syd\t.*\t(?:eu|us|ap|sjc)$/m);
 
     await page.goto(`${eu}/console/#/nodes`);
     await expect.poll(() => page.getByRole("cell", { name: "detour", exact: true }).count(), SLOW).toBe(2);

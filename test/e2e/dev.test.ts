@@ -127,7 +127,7 @@ describe("a dev cluster", () => {
   });
 
   test("has the newest feature level from the first response of a new node on", async () => {
-    const args = [MAIN, "dev", "--fresh", "--data", data, "--ports", String(base)];
+    const args = [MAIN, "dev", "--fresh", "--yes", "--data", data, "--ports", String(base)];
     const supervisor = spawn(process.execPath, args, { stdio: "ignore" });
     const firstResponseAt = async (port: number): Promise<unknown> => {
       for (;;) {
@@ -178,7 +178,7 @@ describe("a node that was started with a channel", () => {
 
 describe("the tour", () => {
   test("holds all its claims, twice in a row, and says so when one does not hold", async () => {
-    const { child, urls, ended } = await start(process.execPath, MAIN, "dev", "--fresh");
+    const { child, urls, ended } = await start(process.execPath, MAIN, "dev", "--fresh", "--yes");
     const [eu] = urls;
     for (const _run of ["first", "second"]) {
       const tour = starling("tour", "--limit", "400", "--json", "--node", String(eu));

@@ -8,6 +8,7 @@ import { CliError, EXIT } from "../framework/exit.ts";
 import { NodeClient } from "../framework/http-client.ts";
 import { type NodeView, nodeViews } from "../framework/node-discovery.ts";
 import { formatSpan } from "../output/format.ts";
+import { orPartial } from "./later-steps.ts";
 
 // `starling cluster join ID ADDRESS`, run against a member: it sends a join offer to a waiting node (src/cli/node/offers.ts).
 
@@ -37,10 +38,9 @@ export async function addNode(context: Context, newcomer: Newcomer): Promise<voi
       `the node at ${at} is ${node}, not ${newcomer.id}: check the address, or its node.id`,
     );
   if (requirements) await offer(client, newcomer, requirements, sponsorOf(nodes));
-  await untilActive(context, node, newcomer.timeoutMs);
-  out.result({ node, address: at, joined: requirements !== null }, () =>
-    out.line(`${node} is a member ${requirements ? "now" : "already"}`),
-  );
+  const result = { node, address: at, joined: requirements !== null };
+  await orPartial(out, result, untilActive(context, node, newcomer.timeoutMs));
+  out.result(result, () => out.line(`${node} is a member ${requirements ? "now" : "already"}`));
 }
 
 /** Null if the server at the address is not a waiting node. The operator's token is never sent there. */

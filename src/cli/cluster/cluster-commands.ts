@@ -170,7 +170,9 @@ const SYNC_TIMEOUT_MS = 30_000;
 
 export function syncCommand(): Command {
   const command = new Command("sync")
-    .description("compare this node's data with all nodes that it can reach now, and show what was different")
+    .description(
+      "compare this node's data with all other nodes now, and show what was different; exit code 1 if one is unreachable",
+    )
     .action(async (_options, self: Command) => {
       const { out, client } = contextOf(self);
       const before = await client.json("GET", "/cluster/sync/status");
@@ -183,7 +185,7 @@ export function syncCommand(): Command {
           ({ node, lastSync }) => lastSync === (before.peers.find((peer) => peer.node === node)?.lastSync ?? null),
         )
         .map(({ node }) => node);
-      out.result(response, () => {
+      const print = (): void => {
         out.table(
           ["peer", "link", "last sync", "partitions that differ", "to send", "to come", "sent", "received", "via"],
           response.peers.map((peer) => [
@@ -201,11 +203,9 @@ export function syncCommand(): Command {
           ]),
         );
         out.line(`${formatCount(response.records)} records, digest ${response.digest}`);
-      });
-      if (unreached.length === 0) return;
-      const skipped = `nothing was compared with ${unreached.join(", ")}: see \`starling reach\``;
-      if (unreached.length === response.peers.length) throw new CliError(EXIT.failed, skipped);
-      out.note(skipped);
+      };
+      if (unreached.length === 0) return out.result(response, print);
+      out.partial(response, [`nothing was compared with ${unreached.join(", ")}: see \`starling reach\``], print);
     });
   return withExamples(command, ["compare now, instead of at the next interval", "sync"]);
 }

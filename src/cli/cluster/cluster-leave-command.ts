@@ -8,6 +8,7 @@ import type { NodeClient } from "../framework/http-client.ts";
 import type { NodeView } from "../framework/node-discovery.ts";
 import { writeHeaders } from "../records/write-options.ts";
 import { beginToLeave, waitUntilGone } from "./decommission-commands.ts";
+import { orPartial } from "./later-steps.ts";
 
 interface Options {
   readonly cluster?: string;
@@ -73,7 +74,7 @@ async function leave({ client, out }: Context, node: string, options: Options): 
   const operation = await witness.json("POST", "/cluster/leave", request, { headers: writeHeaders(options) });
   if ("id" in operation) {
     out.note(`${node} hands over its data; \`starling drain ${node} --cancel\` lets it stay`);
-    await waitUntilGone({ client: witness, out }, node, operation, timeoutMs);
+    await orPartial(out, { node, cluster }, waitUntilGone({ client: witness, out }, node, operation, timeoutMs));
   }
   if (fewerCopies) out.note(`the data is now only on ${staying.map(({ id }) => id).join(" and ")}`);
   out.result({ node, cluster, state: "left" }, () => out.line(`${node} has left ${cluster}`));

@@ -6,6 +6,7 @@ import { type Context, contextOf, withExamples } from "../framework/context.ts";
 import { refuseTogether } from "../framework/exclusive-options.ts";
 import { CliError, EXIT } from "../framework/exit.ts";
 import { writeHeaders } from "../records/write-options.ts";
+import { orPartial } from "./later-steps.ts";
 
 // The commands that take a member out of the cluster: `drain`, `decommission`, `leave` and `remove`.
 
@@ -141,7 +142,7 @@ async function depart(
     return mustBePossible(node, response);
   }
   const started = await client.json("POST", path, request, { headers });
-  const ended = wait ? await waitUntilGone(context, node, started, timeoutMs) : started;
+  const ended = wait ? await orPartial(out, started, waitUntilGone(context, node, started, timeoutMs)) : started;
   out.result(ended, () =>
     out.line(
       wait

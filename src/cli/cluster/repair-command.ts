@@ -3,13 +3,20 @@ import { Command } from "commander";
 import type { ResponseOf, TrialOf } from "../../api/http/response-types.ts";
 import { type Context, contextOf, withExamples } from "../framework/context.ts";
 import { CliError, EXIT } from "../framework/exit.ts";
+import { type Consent, requireConsent, YES } from "../output/consent.ts";
 import { formatCount, formatSpan } from "../output/format.ts";
 import { ProgressBar } from "../output/progress.ts";
-import { terminal } from "../output/prompt.ts";
+import { orPartial } from "./later-steps.ts";
 
 // `starling repair`: checks a node's rows, and heals them from the other nodes.
 
 type RepairResponse = ResponseOf<"GET /cluster/repair">;
+
+interface RepairOptions extends Consent {
+  readonly wait: boolean;
+  readonly accept?: true;
+  readonly dryRun?: true;
+}
 
 const POLL_MS = 200;
 
@@ -22,15 +29,16 @@ export function repairCommand(): Command {
       "accept the loss of damaged data and lost shards that no other node has, so that these parts of this node serve requests again",
     )
     .option("--dry-run", "with --accept: only list what would be lost")
-    .action(async (options: { wait: boolean; accept?: true; dryRun?: true }, self: Command) => {
+    .option(...YES)
+    .action(async (options: RepairOptions, self: Command) => {
       if (options.dryRun && !options.accept) throw new CliError(EXIT.usage, "--dry-run goes with --accept");
       if (options.accept && !options.wait) throw new CliError(EXIT.usage, "--accept always waits: leave out --no-wait");
       const context = contextOf(self);
-      if (options.accept) return acceptLoss(context, options.dryRun === true, terminal());
+      if (options.accept) return acceptLoss(context, options);
       const { out, client } = context;
       let repair = await client.json("POST", "/cluster/repair");
-      if (options.wait) repair = await waitForRepair(context, repair);
-      out.result(repair, () => {
+      if (options.wait) repair = await orPartial(out, repair, waitForRepair(context, repair));
+      const print = (): void => {
         if (repair.state === "running") {
           out.line(`repair ${repair.id} is running: GET ${client.url}/v1/operations/${repair.id}`);
           return;
@@ -40,11 +48,10 @@ export function repairCommand(): Command {
         out.line(
           `${repair.progress.done} of ${repair.progress.total} partitions in ${formatSpan(tookMs)}: ${repair.damagedLeaves} damaged leaves found, ${repair.healedLeaves} healed, ${formatCount(repair.repairedRows ?? 0)} rows repaired`,
         );
-        for (const problem of repair.problems) out.note(problem);
         if (repair.note !== undefined) out.note(repair.note);
-      });
-      if (repair.state === "failed" || repair.problems.length > 0)
-        throw new CliError(EXIT.failed, "the repair could not solve all problems (above)");
+      };
+      if (repair.state !== "failed" && repair.problems.length === 0) return out.result(repair, print);
+      out.partial(repair, [...repair.problems, "the repair could not solve all problems"], print);
     });
   return withExamples(
     command,
@@ -81,27 +88,19 @@ type Records = LossResponse["lost"];
 
 type LossResponse = TrialOf<"POST /cluster/repair/accept">;
 
-/** `starling repair --accept`.
- *  @param ask prompts the operator; null without a terminal */
-async function acceptLoss(
-  { out, client }: Pick<Context, "out" | "client">,
-  isDryRun: boolean,
-  ask: ((question: string) => Promise<string>) | null,
-): Promise<void> {
+/** `starling repair --accept`. */
+async function acceptLoss({ out, client }: Context, options: RepairOptions): Promise<void> {
   const post = (dryRun: boolean): Promise<LossResponse> =>
     client.json("POST", `/cluster/repair/accept?dryRun=${dryRun}`);
-  let loss = await post(isDryRun || ask !== null);
-  if (!isDryRun && ask && (loss.leaves > 0 || loss.shards || loss.store)) {
+  let loss = await post(options.dryRun === true || !options.yes);
+  if (!options.dryRun && !options.yes && (loss.leaves > 0 || loss.shards || loss.store)) {
     for (const line of linesOf(loss)) out.note(line);
-    if (!/^y(es)?$/i.test((await ask("Accept this loss? [y/N] ")).trim()))
-      throw new CliError(EXIT.failed, "nothing was accepted");
+    await requireConsent(options, "this gives up the data that is listed above");
     loss = await post(false);
   }
-  out.result(loss, () => {
-    for (const line of linesOf(loss)) out.line(line);
-    for (const problem of loss.problems) out.note(problem);
-  });
-  if (loss.problems.length > 0) throw new CliError(EXIT.failed, "some data stays unavailable (above)");
+  const print = (): void => out.lines(linesOf(loss));
+  if (loss.problems.length > 0) out.partial(loss, [...loss.problems, "some data stays unavailable"], print);
+  out.result(loss, print);
 }
 
 function linesOf(loss: LossResponse): string[] {

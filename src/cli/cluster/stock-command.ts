@@ -1,9 +1,8 @@
 import { Command } from "commander";
 import type { TrialOf } from "../../api/http/response-types.ts";
 import { type Context, contextOf, withExamples } from "../framework/context.ts";
-import { CliError, EXIT } from "../framework/exit.ts";
+import { requireConsent, YES } from "../output/consent.ts";
 import { formatCount } from "../output/format.ts";
-import { terminal } from "../output/prompt.ts";
 
 // `starling stock`: maintenance of bounded counters.
 
@@ -22,7 +21,7 @@ export function stockCommand(): Command {
   const reclaimCommand = new Command("reclaim")
     .description("make the shares of bounded counters that were lost with a disk or a node available for sale again")
     .option("--dry-run", "only list the lost shares")
-    .option("--yes", "don't ask for confirmation")
+    .option(...YES)
     .action((options: ReclaimOptions, self: Command) => reclaim(contextOf(self), options));
   return new Command("stock")
     .description("maintain bounded counters")
@@ -41,10 +40,7 @@ async function reclaim({ out, client }: Context, { dryRun, yes }: ReclaimOptions
   let result = await post(dryRun === true || !yes);
   if (!dryRun && !yes && result.count > 0) {
     for (const line of linesOf(result)) out.note(line);
-    const ask = terminal();
-    if (!ask) throw new CliError(EXIT.usage, `${RISK} To reclaim these shares, add --yes`);
-    if (!/^y(es)?$/i.test((await ask(RISK, "Reclaim these shares? [y/N] ")).trim()))
-      throw new CliError(EXIT.failed, "nothing was reclaimed");
+    await requireConsent({}, RISK);
     result = await post(false);
   }
   out.result(result, () => {

@@ -7,6 +7,8 @@ import { contextOf, outputOf, withExamples } from "../framework/context.ts";
 import { CliError, EXIT } from "../framework/exit.ts";
 import { NodeClient } from "../framework/http-client.ts";
 import { listOwners } from "../framework/node-discovery.ts";
+import { hasData } from "../node/cluster-file.ts";
+import { type Consent, requireConsent, YES } from "../output/consent.ts";
 import { formatSpan } from "../output/format.ts";
 import type { Output } from "../output/output.ts";
 import type { DevCluster, DevListener } from "./dev-cluster.ts";
@@ -18,7 +20,7 @@ import { devDelaysMs, parseRegionCount, REGIONS_MAX, REGIONS_MIN } from "./dev-r
 
 // `starling dev`: a cluster of several regions on one machine, for trying things out.
 
-interface DevOptions {
+interface DevOptions extends Consent {
   readonly data: string;
   readonly ports?: string;
   readonly regions?: string;
@@ -45,6 +47,7 @@ export function devCommand(main: string): Command {
       `apply this file at the start and whenever it changes, and remove the configuration that it doesn't declare (default: ${USUAL_NAMES}, if there is one)`,
     )
     .option("--fresh", "delete the data of this directory's dev cluster first")
+    .option(...YES)
     .option("--latency <pairs>", "delay between regions in ms, such as eu-us=80,eu-ap=160")
     .action(async (options: DevOptions, self: Command) => runDev(options, main, outputOf(self)));
   const cut = new Command("cut")
@@ -87,11 +90,15 @@ async function changeNetwork(
   const regions = [...new Set(owners.map(({ region }) => region))];
   const { rules, unreachable, notInDevMode } = await changeRules(client, urls, (before) => change(before, regions));
   const pairs = rules.cut.map((pair) => pair.join("–"));
-  out.result({ ...rules, unreachable, notInDevMode }, () =>
-    out.line(pairs.length === 0 ? "nothing is cut: every region reaches every other" : `cut: ${pairs.join(", ")}`),
-  );
-  if (unreachable.length > 0) out.note(`not changed, because unreachable: ${unreachable.join(", ")}`);
-  if (notInDevMode.length > 0) out.note(`not changed, because not in dev mode: ${notInDevMode.join(", ")}`);
+  const result = { ...rules, unreachable, notInDevMode };
+  const print = (): void =>
+    out.line(pairs.length === 0 ? "nothing is cut: every region reaches every other" : `cut: ${pairs.join(", ")}`);
+  const missing = [
+    ...unreachable.map((url) => `not changed, because unreachable: ${url}`),
+    ...notInDevMode.map((url) => `not changed, because not in dev mode: ${url}`),
+  ];
+  if (missing.length > 0) out.partial(result, missing, print);
+  out.result(result, print);
 }
 
 /** `cut` and `heal` inherit the options of `dev`. If they ignored an option that identifies a cluster, they would change the wrong one. */
@@ -119,7 +126,11 @@ async function runDev(options: DevOptions, main: string, out: Output): Promise<v
   const configFile = findFile(options.config);
   const existingPlan = readPlan(dataDir);
   if (existingPlan) await checkNotRunning(existingPlan);
-  if (existingPlan && options.fresh) removeDevData(existingPlan);
+  if (existingPlan && options.fresh) {
+    if (existingPlan.nodes.some((node) => hasData(node.dataDir)))
+      await requireConsent(options, `this deletes all data of the dev cluster in ${dataDir}`);
+    removeDevData(existingPlan);
+  }
   const plan = ensurePlan(dataDir, basePort, regionCount);
   const delayMs = devDelaysMs(plan.regionCount, chosenMs);
 

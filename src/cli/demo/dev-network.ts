@@ -18,7 +18,7 @@ export function withCuts(rules: NetworkRules, pairs: readonly RegionPair[]): Net
 export interface RulesChange {
   /** The rules that apply now. */
   readonly rules: NetworkRules;
-  /** Nodes that did not get the rules, because they are unreachable. */
+  /** Nodes that did not get the rules, because they are unreachable or unavailable. */
   readonly unreachable: readonly string[];
   /** Nodes that refused the rules, because they are not in dev mode. Any node can join a dev cluster. */
   readonly notInDevMode: readonly string[];
@@ -41,9 +41,11 @@ export async function changeRules(
   const rules = change(first);
   const others = urls.filter((url) => !notInDevMode.includes(url));
   const after = await Promise.all(
-    others.map((url) => orExitCode([EXIT.unreachable], () => client.at(url).json("PUT", PATH, rules))),
+    others.map((url) =>
+      orExitCode([EXIT.unreachable, EXIT.unavailable], () => client.at(url).json("PUT", PATH, rules)),
+    ),
   );
-  return { rules, unreachable: others.filter((_url, at) => after[at] === EXIT.unreachable), notInDevMode };
+  return { rules, unreachable: others.filter((_url, at) => typeof after[at] === "number"), notInDevMode };
 }
 
 function noDevNodeError(urls: readonly string[], notInDevMode: readonly string[]): CliError {

@@ -1,4 +1,5 @@
 import { Command } from "commander";
+import { orPartial } from "../cluster/later-steps.ts";
 import { positive } from "../framework/arguments.ts";
 import { contextOf, withExamples } from "../framework/context.ts";
 import { CliError, EXIT } from "../framework/exit.ts";
@@ -31,10 +32,11 @@ export function tourCommand(): Command {
       narrator.say(
         "Each step names the command that does the same by hand (starling is `npx starling` in the repository).",
       );
-      await withCleanup(
+      const playing = withCleanup(
         () => play(stage, limit),
         () => restoreNetwork(stage),
       );
+      await orPartial(out, { ok: false, claims: narrator.claims }, playing);
       out.result({ ok: true, tookMs: narrator.tookMs, claims: narrator.claims }, () =>
         out.lines([
           "",

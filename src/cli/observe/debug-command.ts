@@ -84,8 +84,10 @@ function write(file: string, bytes: Uint8Array): void {
 
 function printSummary({ out }: Context, file: string, bytes: number, reports: readonly Line[]): void {
   const silent = reports.filter(({ why }) => why !== null);
-  out.result({ file, bytes, nodes: reports.map(({ node }) => node), silent: silent.map(({ node }) => node) }, () =>
-    out.line(`${file}: ${reports.length - silent.length} of ${reports.length} nodes, ${formatBytes(bytes)}`),
-  );
-  for (const { node, why } of silent) out.note(`${node} is missing: ${why}`);
+  const result = { file, bytes, nodes: reports.map(({ node }) => node), silent: silent.map(({ node }) => node) };
+  const print = (): void =>
+    out.line(`${file}: ${reports.length - silent.length} of ${reports.length} nodes, ${formatBytes(bytes)}`);
+  const missing = silent.map(({ node, why }) => `${node} is missing: ${why}`);
+  if (missing.length > 0) out.partial(result, missing, print);
+  out.result(result, print);
 }

@@ -2,6 +2,7 @@ import { spawn } from "node:child_process";
 import { setTimeout as sleep } from "node:timers/promises";
 import { Command } from "commander";
 import { parseDurationMs } from "../../runtime/config/units.ts";
+import { orPartial } from "../cluster/later-steps.ts";
 import { waitFor } from "../cluster/wait-command.ts";
 import { type Context, contextOf, withExamples } from "../framework/context.ts";
 import { CliError, EXIT } from "../framework/exit.ts";
@@ -136,9 +137,15 @@ async function run(context: Context, { steps }: Plan, outages: readonly Outage[]
       upgraded.push(await upgrade(context, node, options));
     } catch (error) {
       if (!(error instanceof CliError)) throw error;
-      throw new CliError(error.exitCode, [...error.lines, ...adviceAfter(node, upgraded)]);
+      const remaining = steps.slice(upgraded.length).map(({ id }) => id);
+      const missing = [...error.lines, ...adviceAfter(node, upgraded)];
+      out.partial({ upgraded, remaining, outages }, missing, () => {}, error.exitCode);
     }
-  const levels = await announcedLevels(client, upgraded.length === 0 ? 0 : ANNOUNCED_MS);
+  const levels = await orPartial(
+    out,
+    { upgraded, outages },
+    announcedLevels(client, upgraded.length === 0 ? 0 : ANNOUNCED_MS),
+  );
   const { featureLevel, knownToAll, obstacles } = levels;
   const finalize = { possible: mayFinalize(levels), featureLevel, knownToAll, obstacles };
   out.result({ upgraded, outages, finalize }, () => {
