@@ -231,7 +231,9 @@ export function boundedIn(row: Row): readonly BoundedAt[] {
   }
   return [...counters.values()].map(({ path, cells }) => {
     const shares = withoutMerged(sharesIn(cells));
-    return { path, held: heldIn(shares), openCreations: openIdsOf(shares).size };
+    // The duplicates of one creation have one id, and each may have been opened alone.
+    const openCreations = Math.max(openIdsOf(shares).size, shares.filter(({ wasOpened }) => wasOpened).length);
+    return { path, held: heldIn(shares), openCreations };
   });
 }
 

@@ -15,9 +15,8 @@ import type { ShareContent, Unopened } from "./escrow-share.ts";
 // For example, A creates a stock of 100 and B one of 80. Both show 80 once they have met, and B opens its counter. But if
 // A has reached a majority before B's counter arrived there, A opens, and all nodes show 100.
 //
-// A counter that was created without an idempotency key and without waiting for a majority may also be opened *alone*,
-// so that a region that is cut off can sell from it. Two open counters add up. Counters from before the feature
-// `stockOpening` are open.
+// Only if its creation asks for that (`sellAlone`), a counter may also be opened *alone*, so that a region that is cut
+// off can sell from it. Two open counters add up. Counters from before the feature `stockOpening` are open.
 //
 // Invariant: which counter is first is a function of the row. Unless a counter is opened alone, at most one is open.
 //

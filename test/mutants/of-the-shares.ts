@@ -44,9 +44,13 @@ export const ofTheShares: readonly Mutant[] = [
     "shares.length < 2 || !shares.some(isUnopened)",
     "true",
   ]),
-  inFile("src/replica/escrow/new-stock.ts")("stock-with-a-key-opens-alone", opening(/majority's side/), [
-    "idempotencyKey !== undefined || ",
-    "",
+  inFile("src/replica/escrow/new-stock.ts")("stock-opens-alone-unasked", opening(/majority's side/), [
+    "needsMajority: !op.sellAlone",
+    "needsMajority: request.idempotencyKey !== undefined",
+  ]),
+  transfers("stock-sold-by-its-creation", opening(/not sold by a minority/), [
+    "if (reached.every(Boolean)) return",
+    "if (reached) return",
   ]),
   exchange("share-frozen-run-asks-for-much", scenario(/later start/), [
     "return needed < even ? needed : even;",

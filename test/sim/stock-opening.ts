@@ -104,14 +104,12 @@ class Market extends ReplicaCluster {
     }
   }
 
-  /** Some creations are retries of one request, some have keys of their own, and some only wait for a majority. */
+  /** Some creations are retries of one request, some have keys of their own, and some have no key. */
   async #create(name: string, key: string, rng: Rng): Promise<void> {
     const kind = rng.below(3);
     const value = kind === 0 ? 10 : 8 + rng.below(5);
     const terms =
-      kind === 2
-        ? ({ stockOpening: "by a majority" } as const)
-        : { idempotencyKey: keyOf(kind === 0 ? 0 : 1 + rng.below(2 ** 30)) };
+      kind === 2 ? {} : { idempotencyKey: keyOf(kind === 0 ? 0 : 1 + rng.below(2 ** 30)) };
     const result = await this.#write(name, key, { op: "bound", value: BigInt(value), min: 0n, max: null }, terms);
     if (!(result instanceof Error)) this.#ledgerOf(key).initial.push(value);
   }

@@ -112,17 +112,17 @@ function inFields(fields: readonly string[], ops: readonly OpJson[]): readonly O
 /** `kv bound`: creates a counter with an initial value, a minimum and a maximum. */
 function boundCommand(): Command {
   const about = "create a counter with bounds, which it never leaves (default value: 0)";
-  const opsFrom = ([value]: readonly string[], { field = [], ...bounds }: OpOptions): readonly OpJson[] => {
-    const given = Object.entries({ value, ...bounds }).filter(([, text]) => text !== undefined);
+  const opsFrom = ([value]: readonly string[], { field = [], min, max, sellAlone }: OpOptions): readonly OpJson[] => {
+    const given = Object.entries({ value, min, max }).filter(([, text]) => text !== undefined);
     for (const [name, text] of given)
       if (!/^-?\d+$/.test(String(text))) throw new CliError(EXIT.usage, `${name} must be a whole number`);
-    return inFields(field, [{ op: "bound", ...Object.fromEntries(given) }]);
+    return inFields(field, [{ op: "bound", ...Object.fromEntries(given), ...(sellAlone && { sellAlone }) }]);
   };
   const command = opCommand(
     "bound",
     "[value]",
     about,
-    (words, { min, max, field }) => opsFrom(words, { min, max, field }),
+    opsFrom,
     [
       "kv bound shop tickets 100 --min 0 --w all",
       "kv bound shop seats --min 0 --max 500",
@@ -131,7 +131,11 @@ function boundCommand(): Command {
   );
   return withField(command)
     .option("--min <number>", "the counter never goes below this number")
-    .option("--max <number>", "the counter never goes above this number");
+    .option("--max <number>", "the counter never goes above this number")
+    .option(
+      "--sell-alone",
+      "sell even without a majority of the nodes; if another node creates the counter too, the two stocks add up",
+    );
 }
 
 function attachCommand(): Command {
@@ -154,6 +158,7 @@ function attachCommand(): Command {
 interface OpOptions {
   readonly min?: string | undefined;
   readonly max?: string | undefined;
+  readonly sellAlone?: boolean | undefined;
   readonly field?: readonly string[] | undefined;
 }
 

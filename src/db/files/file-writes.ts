@@ -5,7 +5,6 @@ import type { ClientWrite, WriteResult } from "../../replica/api.ts";
 import type { Pins } from "../../replica/chunks/chunk-store.ts";
 import { notMet } from "../consistency/durability.ts";
 import { writeLevel } from "../consistency/levels.ts";
-import { withStockOpening } from "../consistency/stock-opening.ts";
 import type { Context } from "../context.ts";
 import type { LocalShard } from "../local-shard.ts";
 import { wroteOf } from "../shard/write-position.ts";
@@ -20,8 +19,7 @@ import { chunksOfFiles } from "./staging.ts";
 const namesFile = ({ ops }: ClientWrite): boolean => ops.some(mayNameFile) || ops.some(setsFileField);
 
 /** Like `replica.write`. */
-export function writeWithFiles(local: LocalShard, context: Context, write: ClientWrite): Promise<WriteResult> {
-  const request = withStockOpening(local, context, write);
+export function writeWithFiles(local: LocalShard, context: Context, request: ClientWrite): Promise<WriteResult> {
   if (!namesFile(request)) return local.replica.write(request);
   return attachAndWrite(local, context, [request], false, "client").then(([result]) =>
     result instanceof Error ? Promise.reject(result) : present(result, "each has a result"),
@@ -32,11 +30,10 @@ export function writeWithFiles(local: LocalShard, context: Context, write: Clien
 export function writeAllWithFiles(
   local: LocalShard,
   context: Context,
-  writes: readonly ClientWrite[],
+  requests: readonly ClientWrite[],
   isAtomic = false,
   origin: Origin = "client",
 ): Promise<(WriteResult | Error)[]> {
-  const requests = writes.map((write) => withStockOpening(local, context, write));
   if (!requests.some(namesFile)) return local.replica.writeAll(requests, isAtomic);
   return attachAndWrite(local, context, requests, isAtomic, origin);
 }

@@ -52,7 +52,7 @@ const slot = z.discriminatedUnion("op", [
   z.strictObject({ op: z.enum(["reset", "enable", "disable", "clear"]) }),
 ]);
 const op: z.ZodType<Op> = z.union([
-  z.object({ path, slot }),
+  z.object({ path, slot, sellAlone: z.literal(true).exactOptional() }),
   z.object({ path, removeAll: z.literal(true), needsMap: z.literal(true).exactOptional() }),
 ]);
 
@@ -192,7 +192,7 @@ const opJson: z.ZodType<OpJson> = z.lazy(() =>
       hash: text.optional(),
     }),
     z.object({ op: z.enum(["increment", "decrement", "take", "giveBack"]), by: integer }),
-    z.object({ op: z.literal("bound"), value: integer, min: integer, max: integer }),
+    z.object({ op: z.literal("bound"), value: integer, min: integer, max: integer, sellAlone: z.boolean().optional() }),
     z.object({ op: z.enum(["reset", "enable", "disable", "clear"]) }),
     z.object({ op: z.enum(["add", "remove"]), elements: z.array(z.unknown()) }),
     z.object({ op: z.literal("removeField"), field: text }),

@@ -13,7 +13,7 @@ export type OpJson =
   | { op: "assign"; value?: unknown; $b64?: string | undefined; contentType?: string | undefined }
   | { op: "attach"; upload: string; size: number; type: string; name?: string | undefined; hash?: string | undefined }
   | { op: "increment" | "decrement" | "take" | "giveBack"; by?: Integer }
-  | { op: "bound"; value?: Integer; min?: Integer; max?: Integer }
+  | { op: "bound"; value?: Integer; min?: Integer; max?: Integer; sellAlone?: boolean | undefined }
   | { op: "reset" | "enable" | "disable" | "clear" }
   | { op: "add" | "remove"; elements: unknown[] }
   | { op: "removeField"; field: string }
@@ -42,6 +42,7 @@ function flatten(list: readonly OpJson[], path: readonly string[], out: Op[], bu
   for (const op of list) {
     if (op.op === "update") flatten(op.ops, deeper(path, op.field), out, budget);
     else if (op.op === "removeField") out.push({ path: deeper(path, op.field), removeAll: true, needsMap: true });
+    else if (op.op === "bound" && op.sellAlone) out.push({ path, slot: slotOp(op, budget), sellAlone: true });
     else out.push({ path, slot: slotOp(op, budget) });
   }
 }

@@ -9,6 +9,9 @@ import type { Accepted } from "../write/jobs.ts";
 /** Released offline clients wait only if a refusal has these words. Current ones read `waitsForReplication`. */
 const UNHEARD = "until all nodes have heard of it";
 
+const IF_UNOPENED =
+  ". Another node may have created the same stock, so retry when the nodes reach each other. Only a counter that is created with `sellAlone` sells without a majority";
+
 /** A write was refused because this node's share of a bounded counter is too small. */
 interface Shortage {
   /** The index of the refused request among those that were made together. */
@@ -63,7 +66,8 @@ export function explainRefusal(result: Accepted | Error, holders: Holders): Acce
   }
   const names = [...amounts.values()].map(({ holder, why, amount }) => `${holder} ${amount}${why}`);
   if (names.length === 0) return result;
-  return new OutOfBounds(result, `; the rest is held by ${names.join(", ")}`, waitsForReplication);
+  const advice = [...amounts.values()].some(({ why }) => why === whyUnopened) ? IF_UNOPENED : "";
+  return new OutOfBounds(result, `; the rest is held by ${names.join(", ")}${advice}`, waitsForReplication);
 }
 
 export function waitingIn(held: readonly Held[], side: Side): GivenSince[] {

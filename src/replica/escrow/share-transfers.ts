@@ -17,7 +17,7 @@ import type { Accepted, ProgramWrite } from "../write/jobs.ts";
 import type { Published } from "../write/pipeline.ts";
 import { isLost } from "./lost-shares.ts";
 import { mayMissShares, withSeenCounts } from "./moved-shares.ts";
-import { withNewStocks } from "./new-stock.ts";
+import { sellingNewStock, withNewStocks } from "./new-stock.ts";
 import { OrphanShares } from "./orphan-shares.ts";
 import { ShareDemand } from "./share-demand.ts";
 import {
@@ -50,6 +50,8 @@ const REOPEN_MS = 50;
 const SIDES = ["down", "up"] as const;
 const STILL_FETCHING =
   "this node is still fetching its share from the nodes that hold the rest of the counter. Nothing was written: retry, or use another node";
+const NO_MAJORITY =
+  "this request sells from a stock that it creates, and this node can't reach a majority of the nodes, which may have the same stock. Nothing was written: retry, use another node, or create the stock with `sellAlone`";
 
 export interface EscrowTransfersOptions extends ShareExchangeOptions {
   readonly node: NodeId;
@@ -120,7 +122,26 @@ export class EscrowTransfers {
 
   /** Like `Pipeline.write`. A request that is refused because other nodes hold the rest is retried with what they
    *  give. */
-  async write(given: readonly ClientWrite[], isAtomic = false): Promise<(Accepted | Error)[]> {
+  write(requests: readonly ClientWrite[], isAtomic = false): Promise<(Accepted | Error)[]> {
+    const selling = sellingNewStock(requests, isAtomic, this.#options.owners);
+    return selling.length > 0 ? this.#writeWithMajority(requests, isAtomic, selling) : this.#write(requests, isAtomic);
+  }
+
+  /** Refuses the requests in `selling` unless this node reaches a majority first. */
+  async #writeWithMajority(
+    requests: readonly ClientWrite[],
+    isAtomic: boolean,
+    selling: readonly ClientWrite[],
+  ): Promise<(Accepted | Error)[]> {
+    const partitions = new Set(selling.map((request) => this.#options.pipeline.place(request).partition));
+    const reached = await Promise.all([...partitions].map((id) => this.exchange.opener.reachesMajority(id, FIND_MS)));
+    if (reached.every(Boolean)) return this.#write(requests, isAtomic);
+    const others = isAtomic ? [] : requests.filter((request) => !selling.includes(request));
+    const results = others.length > 0 ? await this.#write(others, false) : [];
+    return requests.map((request) => results[others.indexOf(request)] ?? new Unavailable("catching-up", NO_MAJORITY));
+  }
+
+  async #write(given: readonly ClientWrite[], isAtomic: boolean): Promise<(Accepted | Error)[]> {
     const { store, pipeline } = this.#options;
     const sent = isAtomic ? withNewStocks(given) : given;
     const requests =

@@ -61,9 +61,9 @@ export interface ClientWrite extends IdempotentWrite, Authorship {
   readonly named?: NamedWrite;
   /** By the names of escrow shares, the version of the last count that the writer saw (escrow/moved-shares.ts). */
   readonly seenCounts?: ReadonlyMap<string, number>;
-  /** How the bounded counters that this write creates are opened (crdt/escrow-opening.ts). If absent, only those of an
-   *  idempotent request need a majority. `at once` is for a writer that knows that there is no rival. */
-  readonly stockOpening?: "by a majority" | "at once";
+  /** The bounded counters that this write creates need no majority (crdt/escrow-opening.ts), because the writer knows
+   *  that there is no rival. */
+  readonly stockOpening?: "at once";
   /** The paths of the bounded counters that earlier writes of the same atomic batch create in this record. */
   readonly newStocks?: readonly (readonly string[])[];
   readonly requestId?: string;

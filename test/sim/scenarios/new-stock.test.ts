@@ -7,6 +7,7 @@ import { allReady, del, everywhere, ops, said } from "./kit.ts";
 // Bounded counters that are created concurrently, and while nodes are away (crdt/escrow-opening.ts).
 
 const bound = (value: number): object[] => [{ op: "bound", value, min: 0 }];
+const alone = (value: number): object[] => [{ op: "bound", value, min: 0, sellAlone: true }];
 const keyed = (key: string): Record<string, string> => ({ "idempotency-key": key });
 
 class Shop extends SimCluster {
@@ -68,21 +69,26 @@ describe("a stock that is created twice", () => {
       expect(await shop.health("eu")).not.toContain("created twice");
     }));
 
-  it("sells only on the majority's side if it was created with a key or a quorum", () =>
+  it("sells only on the majority's side, however it was created", () =>
     inShop(async (shop) => {
       shop.cutRegion("ap");
       for (const node of ["eu", "ap"]) {
         await ops(shop, node, "retried", bound(100), "", keyed("create"));
         await ops(shop, node, "keyed", bound(node === "ap" ? 50 : 100), "", keyed(node));
+        await ops(shop, node, "plain", bound(100));
+        await ops(shop, node, "not-alone", [{ op: "bound", value: 100, min: 0, sellAlone: false }]);
+        const line = { bucket: "b", key: "imported", type: "counter", value: 100, min: 0 };
+        const headers = { "content-type": "application/x-ndjson" };
+        await shop.request(node, { method: "POST", path: "/v1/import", headers, body: `${JSON.stringify(line)}\n` });
         await ops(shop, node, "quorum", bound(100), "?w=quorum&timeoutMs=500");
         const items = [{ action: "ops", bucket: "b", key: "batch", ops: bound(100) }];
-        await sendJson(shop, node, "POST", "/v1/batch?w=all&timeoutMs=500", { items });
+        await sendJson(shop, node, "POST", "/v1/batch", { items });
       }
-      const keys = ["retried", "keyed", "quorum", "batch"];
+      const keys = ["retried", "keyed", "plain", "not-alone", "imported", "quorum", "batch"];
       for (const key of keys) {
         expect(await shop.take("ap", key, 1), key).toMatch(
           // Released offline clients wait for the second phrase.
-          /^409 .*until it has reached a majority.*until all nodes have heard.*"waitsForReplication":true/,
+          /^409 .*until it has reached a majority.*until all nodes have heard.*retry.*sellAlone.*"waitsForReplication":true/,
         );
         expect(await shop.take("us", key, 90), key).toBe("200 10");
       }
@@ -90,18 +96,22 @@ describe("a stock that is created twice", () => {
       for (const key of keys) await shop.expectStock(key, 10, "ap");
     }));
 
-  it("adds up and is reported if a cut-off region has sold from it, until it is deleted", () =>
+  it("adds up and is reported if a cut-off region has sold from it with sellAlone, until it is deleted", () =>
     inShop(async (shop) => {
       shop.cutRegion("ap");
       for (const node of ["eu", "ap"]) {
-        await ops(shop, node, "stock", bound(100));
-        expect(await shop.take(node, "stock", 10)).toBe("200 90");
+        await ops(shop, node, "stock", alone(100));
+        await ops(shop, node, "retried", alone(100), "", keyed("create"));
+        for (const key of ["stock", "retried"]) expect(await shop.take(node, key, 10), key).toBe("200 90");
       }
       await shop.rejoin();
-      expect(await everywhere(shop, "stock")).toEqual([180, 180, 180]);
-      expect(await shop.getJson("us", "/v1/explain/b/stock")).toMatchObject({
-        createdTwice: [{ path: [], creations: 2 }],
-      });
+      for (const key of ["stock", "retried"]) {
+        expect(await everywhere(shop, key), key).toEqual([180, 180, 180]);
+        expect(await shop.getJson("us", `/v1/explain/b/${key}`), key).toMatchObject({
+          createdTwice: [{ path: [], creations: 2 }],
+        });
+      }
+      await del(shop, "eu", "retried");
       await shop.stop("us");
       shop.start("us");
       await shop.rejoin();
@@ -162,6 +172,23 @@ describe("a new stock", () => {
       expect(await shop.health("eu")).not.toContain("created twice");
       await shop.rejoin();
       await shop.expectStock("minority", 100);
+    }));
+
+  it("is not sold by a minority in the request or the atomic batch that creates it, except with sellAlone", () =>
+    inShop(async (shop) => {
+      shop.cutRegion("ap");
+      const take = [{ op: "take", by: 10 }];
+      const item = (key: string, list: object[]): object => ({ action: "ops", bucket: "b", key, ops: list });
+      const batch = async (query: string, ...items: object[]): Promise<string> =>
+        said(await sendJson(shop, "ap", "POST", `/v1/batch${query}`, { items }));
+      expect(await said(await ops(shop, "ap", "stock", [...bound(10), ...take]))).toMatch(/^503 .*majority.*sellAlone/);
+      expect(await batch("?atomic", item("stock", bound(10)), item("stock", take))).toMatch(/^503 .*majority/);
+      expect(await batch("", item("stock", [...bound(10), ...take]), item("other", bound(7)))).toMatch(
+        /^200 .*majority.*"value":7/,
+      );
+      expect(await said(await ops(shop, "ap", "alone", [...alone(10), ...take]))).toBe("200 0");
+      expect(await everywhere(shop, "stock")).toEqual([404, 404, 404]);
+      expect(await said(await ops(shop, "eu", "stock", [...bound(10), ...take]))).toBe("200 0");
     }));
 
   it("can be sold from in the request or the atomic batch that creates it, and held afterwards", () =>

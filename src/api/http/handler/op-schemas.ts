@@ -52,6 +52,10 @@ const bound = z
     value: integer.optional(),
     min: integer.optional(),
     max: integer.optional(),
+    sellAlone: z.boolean().optional().openapi({
+      description:
+        "lets the receiving node sell the new stock even if it can't reach a majority of the nodes. If another node creates the same counter meanwhile, the two stocks add up",
+    }),
   })
   .openapi({
     description:
