@@ -30,6 +30,8 @@ export interface CountOp {
   readonly isOwed?: boolean;
   /** The write is refused if no bounds are known. */
   readonly needsBounds?: boolean;
+  /** How much the writer's shares must still hold after the increment, on its side (escrow-plain-counts.ts). */
+  readonly reserved?: bigint;
   /** An earlier write of the same atomic batch has created the counter, so this one changes its initial stock. */
   readonly isOfCreation?: boolean;
   /** For a hold: names a share of the counter. The held amount may be returned (`release`), so it frees no capacity

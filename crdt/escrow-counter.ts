@@ -7,6 +7,7 @@ import { compareDots, type Dot, dotKey } from "./dot.ts";
 import { afterPayingDebts } from "./escrow-debts.ts";
 import { planMerge } from "./escrow-merge.ts";
 import { awaitsOpening, opened, openIdsOf, type Witnesses } from "./escrow-opening.ts";
+import { plainSumIn } from "./escrow-plain-counts.ts";
 import {
   type Amounts,
   type Bounded,
@@ -119,7 +120,7 @@ export const bounded: CrdtType<BoundedOp, Bounded> = {
     });
     return withPayments(planOp(op, slot, all, isOwn), payers);
   },
-  show: (cells) => totalOf(sharesIn(cells)),
+  show: (cells) => totalOf(sharesIn(cells), plainSumIn(cells) ?? 0n),
 };
 
 function planOp(op: BoundedOp, slot: SlotView, all: readonly Share[], isOwn: (share: Share) => boolean): Plan {
@@ -164,9 +165,10 @@ function withPayments(plan: Plan, payers: readonly Share[]): Plan {
 }
 
 const NOTHING: Plan = { adds: [], removes: [] };
-function totalOf(all: readonly Share[]): Bounded {
+
+function totalOf(all: readonly Share[], plainSum = 0n): Bounded {
   const shares = all.map(counting);
-  let value = 0n;
+  let value = plainSum;
   let room = 0n;
   const names = new Set(shares.map(({ name }) => name && dotKey(name)));
   for (const share of shares) {
@@ -179,7 +181,8 @@ function totalOf(all: readonly Share[]): Bounded {
   const highest = shares.map(highestOf);
   const min = lowest.includes(null) ? null : lowest.reduce<bigint>((sum, bound) => sum + (bound ?? 0n), 0n);
   const max = highest.includes(null) ? null : highest.reduce<bigint>((sum, bound) => sum + (bound ?? 0n), room);
-  // One node's increment may arrive before the transfer from another node that allowed it.
+  // One node's increment may arrive before the transfer from another node that allowed it. Plain counts may
+  // exceed the stock.
   if (min !== null && value < min) return { value: min, min, max };
   return { value: max !== null && value > max ? max : value, min, max };
 }
@@ -300,7 +303,7 @@ function missingShares(shares: readonly Share[], own: readonly Share[]): Share[]
 }
 
 function count(
-  { by, isOwed = false, needsBounds = false, heldFrom, isOfCreation = false }: CountOp,
+  { by, isOwed = false, needsBounds = false, heldFrom, isOfCreation = false, reserved = 0n }: CountOp,
   path: readonly string[],
   shares: readonly Share[],
   own: readonly Share[],
@@ -309,6 +312,7 @@ function count(
   if (needsBounds && isDeleted(shares)) throw new NoBounds(path);
   if (isHeld && (heldFrom === null || !shares.some(includes(heldFrom)))) throw new NoBounds(path);
   const changed: Share[] = [];
+  if (reserved > 0n && !isOwed) mustLeaveReserve(by, reserved, path, shares, own);
   let remaining = by;
   for (const stored of own.length > 0 ? own : [emptyShare(shares)]) {
     if (remaining === 0n) break;
@@ -324,7 +328,22 @@ function count(
   if (remaining === 0n) return planShares(changed, isOwed ? "moved" : "counted");
   if (isOwed) return planShares(owing(changed, own[0] ?? emptyShare(shares), remaining), "moved");
   const [side, lacking] = remaining < 0n ? (["down", -remaining] as const) : (["up", remaining] as const);
-  throw new OutOfBounds({ path, side, lacking, counter: totalOf(shares), held: heldIn(shares) });
+  throw new OutOfBounds({ path, side, lacking, reserved, counter: totalOf(shares), held: heldIn(shares) });
+}
+
+/** Throws OutOfBounds unless the writer's shares hold both the increment and the reserved amount. */
+function mustLeaveReserve(
+  by: bigint,
+  reserved: bigint,
+  path: readonly string[],
+  shares: readonly Share[],
+  own: readonly Share[],
+): void {
+  const [side, plainSum] = by < 0n ? (["down", -reserved] as const) : (["up", reserved] as const);
+  const left = own.reduce((rest, share) => rest - stepOf(free(collected(share, shares)), rest), by + plainSum);
+  if (left === 0n) return;
+  const lacking = left < 0n ? -left : left;
+  throw new OutOfBounds({ path, side, lacking, reserved, counter: totalOf(shares, plainSum), held: heldIn(shares) });
 }
 
 /** The share with only its initial stock. */
@@ -485,20 +504,24 @@ export class OutOfBounds extends InputError {
   readonly side: Side;
   /** The amount that is missing from these shares. */
   readonly lacking: bigint;
+  /** The part of the shares that plain counts have used up (escrow-plain-counts.ts). */
+  readonly reserved: bigint;
   readonly counter: Bounded;
   readonly held: readonly Held[];
   /** True if a part of the counter can't be used until other nodes have received it. */
   readonly waitsForReplication: boolean;
   constructor(
-    { path, side, lacking, counter, held }: Omit<OutOfBounds, keyof InputError | "waitsForReplication">,
+    { path, side, lacking, reserved, counter, held }: Omit<OutOfBounds, keyof InputError | "waitsForReplication">,
     where = "",
     waitsForReplication = false,
   ) {
     const bound = side === "down" ? `below ${counter.min}` : `above ${counter.max}`;
-    super("out-of-bounds", `the counter is at ${counter.value}, and must not go ${bound}${where}`);
+    const used = reserved > 0n ? ` (nodes that didn't have its bounds yet have used up ${reserved} of the shares)` : "";
+    super("out-of-bounds", `the counter is at ${counter.value}, and must not go ${bound}${used}${where}`);
     this.path = path;
     this.side = side;
     this.lacking = lacking;
+    this.reserved = reserved;
     this.counter = counter;
     this.held = held;
     this.waitsForReplication = waitsForReplication;

@@ -2,7 +2,15 @@ import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { lawsOf } from "../../crdt/contract.test-kit.ts";
 import type { Entry, Held, Op, SlotOp } from "../../crdt/index.ts";
-import { bounded, boundedIn, decodeEntry, encodeEntry, OutOfBounds, planWrite } from "../../crdt/index.ts";
+import {
+  bounded,
+  boundedIn,
+  decodeEntry,
+  encodeEntry,
+  OutOfBounds,
+  planWrite,
+  withReserves,
+} from "../../crdt/index.ts";
 import { Replica } from "../../crdt/replicas.test-kit.ts";
 import { present } from "../../src/core/kernel/assert.ts";
 import { makeActorId, parseNodeId } from "../../src/core/kernel/ids.ts";
@@ -27,6 +35,18 @@ describe("laws of the counter with bounds", () => {
     fc.assert(isKept, { numRuns: SHOPS });
   });
 
+  it("sales leave what a node without the counter has decremented, and can take all the rest", () => {
+    const words = fc.array(fc.nat(0xffffff), { maxLength: 60, size: "max" });
+    const isKept = fc.property(fc.bigInt(1n, 20n), words, (decremented, drawn) => {
+      const shop = new Shop(20n, decremented);
+      for (const word of drawn) shop.step(seededRng(word));
+      shop.meet();
+      shop.sellOut();
+      expect([shop.stock, shop.shown(0)]).toEqual([0n, 0n]);
+    });
+    fc.assert(isKept, { numRuns: SHOPS });
+  });
+
   it("a node that doesn't receive its transfers gets what it wishes once, however often it asks", () => {
     const shop = new Shop(1_000n);
     for (let request = 0; request < 5; request++) shop.ask(1, 0, 0n);
@@ -41,9 +61,14 @@ class Shop {
   /** What was put there, less what was sold. */
   stock: bigint;
 
-  constructor(stock = 20n) {
-    this.stock = stock;
-    this.#write(0, { op: "bound", value: this.stock, min: 0n, max: null });
+  readonly #decremented: bigint;
+
+  /** @param decremented what a node takes before it has the counter */
+  constructor(stock = 20n, decremented = 0n) {
+    this.stock = stock - decremented;
+    this.#decremented = decremented;
+    this.#write(0, { op: "bound", value: stock, min: 0n, max: null });
+    if (decremented > 0n) this.#write(2, { op: "increment", by: -decremented });
     this.meet();
   }
 
@@ -75,7 +100,7 @@ class Shop {
 
   sellOut(): void {
     for (const other of [1, 2]) {
-      this.ask(0, other, this.stock);
+      this.ask(0, other, this.stock + this.#decremented);
       this.meet();
     }
     this.#count(0, -this.stock);
@@ -111,8 +136,9 @@ class Shop {
 
   #write(at: number, slot: SlotOp): void {
     const node = this.#node(at);
-    const ops: Op[] = [{ path: [], slot }];
-    const plan = planWrite(node.row("k"), ops, "blind", node.actor, 2);
+    const row = node.row("k");
+    const ops = withReserves<Op>(row, () => row, [{ path: [], slot }]);
+    const plan = planWrite(row, ops, "blind", node.actor, 2);
     if (plan.adds.length === 0) return;
     const [first, ms] = [node.state.vector.seq(node.actor) + 1, node.log.length];
     const stamp = { hlc: { ms, counter: at }, author: "a", suspect: false };

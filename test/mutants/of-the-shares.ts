@@ -52,6 +52,10 @@ export const ofTheShares: readonly Mutant[] = [
     "if (reached.every(Boolean)) return",
     "if (reached) return",
   ]),
+  counter("stock-sells-what-a-decrement-took", opening(/no sale takes what they took/), [
+    "if (reserved > 0n && !isOwed)",
+    "if (false)",
+  ]),
   exchange("share-frozen-run-asks-for-much", scenario(/later start/), [
     "return needed < even ? needed : even;",
     "return even;",

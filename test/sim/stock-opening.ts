@@ -108,8 +108,7 @@ class Market extends ReplicaCluster {
   async #create(name: string, key: string, rng: Rng): Promise<void> {
     const kind = rng.below(3);
     const value = kind === 0 ? 10 : 8 + rng.below(5);
-    const terms =
-      kind === 2 ? {} : { idempotencyKey: keyOf(kind === 0 ? 0 : 1 + rng.below(2 ** 30)) };
+    const terms = kind === 2 ? {} : { idempotencyKey: keyOf(kind === 0 ? 0 : 1 + rng.below(2 ** 30)) };
     const result = await this.#write(name, key, { op: "bound", value: BigInt(value), min: 0n, max: null }, terms);
     if (!(result instanceof Error)) this.#ledgerOf(key).initial.push(value);
   }

@@ -10,6 +10,7 @@ import type { Policy } from "../../core/conflicts/policy.ts";
 import {
   cellsOf,
   fieldsOf,
+  joinedCells,
   project,
   projectAt,
   type Shown,
@@ -17,7 +18,7 @@ import {
   typeShown,
   winnerAt,
 } from "../../core/conflicts/projection.ts";
-import { cellsAsRead, isApartFromHash, isOfNumber } from "../../core/conflicts/redis-numbers.ts";
+import { isApartFromHash, isOfNumber } from "../../core/conflicts/redis-numbers.ts";
 import { firstExpiry } from "../../core/conflicts/shown-expiry.ts";
 import { isJsonType } from "../../core/kernel/content-types.ts";
 import { BINARY_TYPE, COUNT_FIELD, integerIn, TEXT_TYPE, VALUE_FIELD } from "../../core/kernel/redis-fields.ts";
@@ -126,7 +127,7 @@ export function expiresMsOf(record: RecordState): number | undefined {
 
 /** The value of a hash's field, from the cells of the field and of its counter. Null if there are none. */
 export function fieldValueOf(own: readonly Cell[], counted: readonly Cell[], policy: Policy): Scalar | null {
-  const parts = fieldsOf(cellsAsRead([...own, ...counted]), 0).map(([, cells]) => projectAt(cells, 1, policy));
+  const parts = fieldsOf(joinedCells([...own, ...counted]), 0).map(([, cells]) => projectAt(cells, 1, policy));
   return valueOfParts(parts, true);
 }
 

@@ -118,17 +118,11 @@ function boundCommand(): Command {
       if (!/^-?\d+$/.test(String(text))) throw new CliError(EXIT.usage, `${name} must be a whole number`);
     return inFields(field, [{ op: "bound", ...Object.fromEntries(given), ...(sellAlone && { sellAlone }) }]);
   };
-  const command = opCommand(
-    "bound",
-    "[value]",
-    about,
-    opsFrom,
-    [
-      "kv bound shop tickets 100 --min 0 --w all",
-      "kv bound shop seats --min 0 --max 500",
-      "kv bound days 2026-12-24 3 --min 0 --field free",
-    ],
-  );
+  const command = opCommand("bound", "[value]", about, opsFrom, [
+    "kv bound shop tickets 100 --min 0 --w all",
+    "kv bound shop seats --min 0 --max 500",
+    "kv bound days 2026-12-24 3 --min 0 --field free",
+  ]);
   return withField(command)
     .option("--min <number>", "the counter never goes below this number")
     .option("--max <number>", "the counter never goes above this number")

@@ -1,5 +1,14 @@
 import type { Bounded, Cell, DocumentContent, ElementValue, Row, SlotType, TypeName } from "../../../crdt/index.ts";
-import { bounded, counter, decodeElement, largeCells, set, slotTypeOf, typesAtKey } from "../../../crdt/index.ts";
+import {
+  bounded,
+  counter,
+  decodeElement,
+  largeCells,
+  plainCountsAmong,
+  set,
+  slotTypeOf,
+  typesAtKey,
+} from "../../../crdt/index.ts";
 import { assert, present } from "../kernel/assert.ts";
 import { compareText } from "../kernel/bytes.ts";
 import { latest } from "./orderings.ts";
@@ -33,7 +42,21 @@ export function project(row: Row, policy: Policy = LWW): Shown | null {
 
 /** The cells of a row, at the paths where readers see them. Whatever shows a row's values or conflicts starts here. */
 export function cellsOf(row: Row): readonly Cell[] {
-  return cellsAsRead([...row.cells.values()]);
+  return joinedCells([...row.cells.values()]);
+}
+
+/** Joins the two types of a Redis number, and of a bounded counter with plain counts. Returns its argument if there are none. */
+export function joinedCells(stored: readonly Cell[]): readonly Cell[] {
+  const cells = cellsAsRead(stored);
+  const counts = plainCountsAmong(cells);
+  if (counts.length === 0) return cells;
+  const inStock = new Set(counts);
+  return cells.map((cell): Cell | StockCell => (inStock.has(cell) ? { ...cell, isInStock: true } : cell));
+}
+
+/** A count that is read as a part of the bounded counter at its path (crdt/escrow-plain-counts.ts). */
+interface StockCell extends Cell {
+  readonly isInStock: true;
 }
 
 /** The type of a row's visible value. Returns null if the caller must use `project`: for rows with several concurrent types, and for small
@@ -62,6 +85,7 @@ export function typeAt(cell: Cell, depth: number): PlaceType {
   const { path, content } = cell;
   if (path.length > depth) return depth === 0 && isApartFromHash(cell) ? "number" : "map";
   if (content.kind === "document") return content.engine;
+  if ("isInStock" in cell) return "bounded";
   const type = slotTypeOf(content);
   assert(type !== "document", "it is none");
   return type;

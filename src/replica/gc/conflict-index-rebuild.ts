@@ -1,7 +1,7 @@
 import { coexistingValuesOf, decodeRow, onceOf, type Row } from "../../../crdt/index.ts";
 import { conflictsOf } from "../../core/conflicts/conflict.ts";
 import { conflictIndexEntryOf, tagOf } from "../../core/conflicts/index-entry.ts";
-import { cellsAsRead } from "../../core/conflicts/redis-numbers.ts";
+import { joinedCells } from "../../core/conflicts/projection.ts";
 import type { Env } from "../../runtime/env/env.ts";
 import type { OpeningPlace, RowKey, RowRead, Store } from "../../storage/store.ts";
 import { commitOf, DiskFullError } from "../../storage/store.ts";
@@ -51,9 +51,9 @@ async function indexMarkedRows({ store, owners, env }: RestoreOptions): Promise<
 
 const COUNTER_TAG = tagOf("type", "counter");
 
-/** Earlier releases saw a clash in a Redis number that is stored as two types (core/conflicts/redis-numbers.ts). No
- *  write would remove such an entry, because the row has no conflict before or after the write. This reads only the
- *  rows whose conflict has a counter. */
+/** Earlier releases saw a clash in a Redis number that is stored as two types (core/conflicts/redis-numbers.ts), and
+ *  in a bounded counter with plain counts (crdt/escrow-plain-counts.ts). No write would remove such an entry, because the
+ *  row has no conflict before or after the write. This reads only the rows whose conflict has a counter. */
 async function dropJoinedNumbers(store: Store): Promise<void> {
   const range = { order: "key", tags: [COUNTER_TAG], ...PAGE } as const;
   for (let after: OpeningPlace | undefined; ; ) {
@@ -75,7 +75,7 @@ function isJoinedNumber({ body }: RowRead): boolean {
   if (!body) return false;
   const row = valuesIn(body);
   const cells = [...row.cells.values()];
-  return cellsAsRead(cells) !== cells && conflictsOf(row).length === 0;
+  return joinedCells(cells) !== cells && conflictsOf(row).length === 0;
 }
 
 function valuesIn(body: Uint8Array): Row {

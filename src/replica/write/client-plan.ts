@@ -11,6 +11,7 @@ import {
   type Seen,
   TooManyLives,
   withoutHidden,
+  withReserves,
   withWaiting,
 } from "../../../crdt/index.ts";
 import { withTraces, writerOf } from "../../core/conflicts/field-provenance.ts";
@@ -105,7 +106,8 @@ function planOf(
   const { owners, policies, expiryFilter } = batch.context;
   const isUncommitted = (dot: Dot): boolean =>
     dot.actor === actor && !batch.context.partitions[place.partition]?.state.vector.covers(dot);
-  const given = opsWithOpening(request, owners, () => expiryFilter.show(row, wish.nowMs).row, isUncommitted);
+  const shown = (): Row => expiryFilter.show(row, wish.nowMs).row;
+  const given = withReserves(row, shown, opsWithOpening(request, owners, shown, isUncommitted));
   const ops = countingFor(row, given, mayCountFor, (dot) => hasAllHeard(place.partition, dot));
   const seen = request.seen === "blind" ? "blind" : dotsOf(expiryFilter.show(row, wish.nowMs).row, request.seen);
   if (seen !== "blind" && request.seenCounts)
@@ -114,7 +116,6 @@ function planOf(
     refusingTooManyLifetimes(() => planRecord(withoutHidden(row), exactOps, known, actor, owners.featureLevel, wish));
   const here = batch.stateNow(place.partition).vector;
   const next = { actor, seq: here.seq(actor) + 1 };
-  const shown = (): Row => expiryFilter.show(row, wish.nowMs).row;
   if (hasFeature(owners, "valueIds")) mustNotLeaveSeenCounts(request, row, shown);
   const plan = hasFeature(owners, "valueIds")
     ? planExactly(

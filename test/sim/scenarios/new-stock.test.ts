@@ -205,3 +205,41 @@ describe("a new stock", () => {
       await shop.expectStock("batch", 50);
     }));
 });
+
+describe("counts at a node that doesn't have the stock yet", () => {
+  it("are part of the stock once the nodes have met, and no sale takes what they took", () =>
+    inShop(async (shop) => {
+      shop.cutRegion("ap");
+      for (const key of ["some", "all", "again"]) await ops(shop, "eu", key, bound(10));
+      await ops(shop, "eu", "seats", [{ op: "bound", max: 10 }]);
+      for (const key of ["some", "again"]) await ops(shop, "ap", key, [{ op: "decrement", by: 3 }]);
+      await ops(shop, "ap", "all", [{ op: "decrement", by: 15 }]);
+      await ops(shop, "ap", "seats", [{ op: "increment", by: 4 }]);
+      await shop.rejoin();
+      expect(JSON.stringify(await shop.getJson("us", "/v1/conflicts"))).not.toContain('"bucket":"b"');
+      expect(await shop.take("eu", "some", 8)).toMatch(/^409 .*is at 7.*used up 3/);
+      await shop.expectStock("some", 7, "ap");
+
+      expect(await everywhere(shop, "all")).toEqual([0, 0, 0]);
+      for (const node of shop.names) expect(await shop.take(node, "all", 1)).toMatch(/^409 .*used up 15/);
+      expect(await said(await ops(shop, "us", "all", [{ op: "giveBack", by: 7 }]))).toBe("200 2");
+
+      expect((await ops(shop, "us", "seats", [{ op: "increment", by: 7 }])).status).toBe(409);
+      expect(await said(await ops(shop, "us", "seats", [{ op: "increment", by: 6 }]))).toBe("200 10");
+
+      await del(shop, "eu", "again");
+      await ops(shop, "eu", "again", bound(5));
+      await shop.rejoin();
+      await shop.expectStock("all", 2);
+      await shop.expectStock("again", 5);
+    }));
+
+  it("are applied once if two such nodes accept one request", () =>
+    inShop(async (shop) => {
+      for (const region of ["us", "ap"]) shop.cutRegion(region);
+      await ops(shop, "eu", "stock", bound(10));
+      for (const node of ["us", "ap"]) await ops(shop, node, "stock", [{ op: "decrement", by: 3 }], "", keyed("sale"));
+      await shop.rejoin();
+      await shop.expectStock("stock", 7);
+    }));
+});

@@ -11,7 +11,8 @@ export const BOUNDED_COUNTERS_ERRORS: ErrorSubject = {
           status: [409],
           cause:
             "The change would cross a bound, or needs an amount that other nodes hold, or the counter is not [opened](../concepts/bounded-counters.md) yet.",
-          remedy: "Take less, or use a node from the member `held`. For a new counter, retry when a majority is reachable.",
+          remedy:
+            "Take less, or use a node from the member `held`. For a new counter, retry when a majority is reachable.",
         },
         {
           type: "no-bounds",
