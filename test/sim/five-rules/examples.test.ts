@@ -360,7 +360,11 @@ for (const node of ["eu1", "us1"])
     await s.move();
   });
 
-const RESTOCK = [{ op: "removeField", field: "stock" }, stock(3)];
+/** One of two nodes is no majority. */
+const RESTOCK = [
+  { op: "removeField", field: "stock" },
+  field("stock", { op: "bound", value: 3, min: 0, sellAlone: true }),
+];
 
 example("a sale waits for the counter that its device showed", [stock(10)], "{stock:2}", async (s) => {
   s.c.cutRegion("us");

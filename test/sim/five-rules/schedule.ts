@@ -595,7 +595,8 @@ function shownText(record: object = {}, siblings: Line["siblings"] = []): string
 function jsonOf({ op, field, value, element }: Op): object[] {
   const update = (inside: object): object => ({ op: "update", field, ops: [inside] });
   if (op === "drop") return [{ op: "removeField", field }];
-  if (op === "restock") return [{ op: "removeField", field }, update({ op: "bound", value, min: 0 })];
+  // Only one node creates stocks, so it may sell them in a partition.
+  if (op === "restock") return [{ op: "removeField", field }, update({ op: "bound", value, min: 0, sellAlone: true })];
   if (op === "set") return [update({ op: "assign", value })];
   if (op === "count" || op === "take") return [update(op === "take" ? { op } : { op: "increment", by: value })];
   return [update({ op, elements: element && [element] })];

@@ -104,7 +104,7 @@ describe("a delete with the context of a client's last count", () => {
         const sold = await contextOf("sold", [open(50)]);
         // The other nodes ask for their shares only after the cut, so the count stands between two states.
         cluster.cutRegion("eu");
-        await ops(cluster, "eu", "counted", [open(50)]);
+        await ops(cluster, "eu", "counted", [{ ...open(50), sellAlone: true }]);
         const counted = await contextOf("counted", [take]);
         cluster.heal();
         await cluster.kernel.sleep(10_000);
