@@ -121,7 +121,7 @@ function membershipRoutes(api: Api): Route[] {
         200: "the request is a retry: the same response as before",
         201: "what the node must store: the cluster's id, name and salt, and the nodes to contact first",
         403: "`bad-token`, `token-expired`, `token-used`, `token-region`",
-        409: "`node-exists`, `node-removed`, `node-lives`, `address-taken`, `wrong-cluster`",
+        409: "`node-exists`, `node-removed`, `node-lives`, `address-taken`, `wrong-cluster`, `too-few-copies`",
         ...REFUSED,
       },
     },

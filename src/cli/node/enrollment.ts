@@ -35,6 +35,8 @@ export interface Entry {
   readonly token: string;
   /** The dead member that the node replaces. */
   readonly replace?: string | undefined;
+  /** Called if that member has the last copy of a shard. It resolves to accept the loss. Absent: the join is refused. */
+  readonly confirmLoss?: (loss: string) => Promise<void>;
   readonly follower?: boolean | undefined;
   readonly headers?: Readonly<Record<string, string>>;
 }
@@ -51,7 +53,7 @@ export interface Entered {
 
 /** Lets the node with this data directory join a cluster. Rejects with a CliError if the cluster refuses it. */
 export async function enterCluster(values: Values, entry: Entry): Promise<Entered> {
-  const { address, token, replace, follower, headers } = entry;
+  const { address, token, replace, confirmLoss, follower, headers } = entry;
   if (follower) mustSuitFollower(values);
   const dataDir = values["node.data_dir"];
   const [, , fingerprint] = token.split(".");
@@ -67,9 +69,15 @@ export async function enterCluster(values: Values, entry: Entry): Promise<Entere
   };
   // Record the attempt first: if the join is refused, the node must not bootstrap a cluster of its own instead.
   if (readLastRun(dataDir)?.cluster == null) recordJoinAttempt(dataDir, values["node.id"], client.url);
-  const response = await client.request("POST", "/cluster/join", {
-    body: JSON.stringify(request),
-    headers: { ...headers, "content-type": "application/json" },
+  const send = (body: object): Promise<Response> =>
+    client.request("POST", "/cluster/join", {
+      body: JSON.stringify(body),
+      headers: { ...headers, "content-type": "application/json" },
+    });
+  const response = await send(request).catch(async (error: unknown) => {
+    if (!confirmLoss || !(error instanceof CliError && error.message.endsWith("(409 too-few-copies)"))) throw error;
+    await confirmLoss(error.message);
+    return send({ ...request, acceptLoss: true });
   });
   const off = whyOff(response.headers.get("date"), client.url, Date.now());
   const welcome = (await response.json()) as Welcome;

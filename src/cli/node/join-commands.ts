@@ -3,6 +3,7 @@ import type { Values } from "../../runtime/config/settings.ts";
 import { effectiveSettings, lineOf, withSettings } from "../config/config-sources.ts";
 import { outputOf, withExamples } from "../framework/context.ts";
 import { CliError, EXIT } from "../framework/exit.ts";
+import { type Consent, requireConsent, YES } from "../output/consent.ts";
 import { writeHeaders } from "../records/write-options.ts";
 import { whyBehind } from "./clock-check.ts";
 import { mustBeFresh, readIfThere } from "./cluster-file.ts";
@@ -47,7 +48,7 @@ export function initCommand(version: string): Command {
   );
 }
 
-export interface JoinOptions {
+export interface JoinOptions extends Consent {
   readonly token?: string;
   readonly tokenFile?: string;
   readonly replace?: string;
@@ -80,6 +81,7 @@ export function withJoinOptions(command: Command): Command {
       "file with the join token; other users of the machine can't see it in the list of processes",
     )
     .option("--replace <node>", "the dead member that the new node replaces")
+    .option(...YES)
     .option(
       "--follower",
       "join as an edge node that only dials out: it reads locally, forwards writes, and nobody waits for it",
@@ -99,7 +101,8 @@ export async function joinHere(address: string, options: JoinOptions, self: Comm
   mustNameNoCluster(values, "the member that accepts the node sends this setting");
   mustBeFresh(dataDir, "to join, use an empty data directory");
   const { replace, follower } = options;
-  const entry = { address, token, replace, follower, headers: writeHeaders(options) };
+  const confirmLoss = (loss: string): Promise<void> => requireConsent(options, loss);
+  const entry = { address, token, replace, confirmLoss, follower, headers: writeHeaders(options) };
   const { own, node, version, lostShards, off } = await enterCluster(values, entry);
   if (off !== null) out.note(off);
   if (lostShards.length > 0)

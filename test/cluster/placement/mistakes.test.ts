@@ -26,14 +26,19 @@ async function ask(c: SimCluster, method: string, path: string, body?: unknown):
 const move = (c: SimCluster, bucket: string, to: string, dryRun = false): Promise<[number, Json]> =>
   ask(c, "POST", `/v1/buckets/${bucket}/move`, { to, dryRun });
 
-it("a node that replaces the only holder of a shard is told that the shard is lost", () =>
+it("a node replaces the only holder of a shard only if it accepts the loss", () =>
   withNodes(async (c) => {
     await setHome(c, "eu", EU);
     const [lost = ""] = newestState(c).homes.get("eu")?.holders[0]?.holds ?? [];
     c.crash(lost);
     await c.kernel.sleep(70_000);
     const [, { secret: token }] = await ask(c, "POST", "/cluster/tokens", {});
-    const joined = await ask(c, "POST", "/cluster/join", { token, node: { id: "eu9", region: "eu" }, replace: lost });
+    const request = { token, node: { id: "eu9", region: "eu" }, replace: lost };
+    const refusal = { type: "too-few-copies", detail: expect.stringContaining("last copy of eu.0") };
+    expect(await ask(c, "POST", "/cluster/join", request)).toMatchObject([409, refusal]);
+    const stranger = await ask(c, "POST", "/cluster/join", { ...request, token: "abcd.wrong" });
+    expect(stranger).toMatchObject([403, { type: "bad-token" }]);
+    const joined = await ask(c, "POST", "/cluster/join", { ...request, acceptLoss: true });
     expect(joined).toMatchObject([201, { lostShards: ["eu.0"] }]);
   }));
 

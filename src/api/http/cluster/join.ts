@@ -15,6 +15,7 @@ import {
   checkWrite,
   commitChange,
   mustBeCluster,
+  proposalOf,
   readSmallJson,
   redirectToLeader,
   stateOf,
@@ -59,8 +60,17 @@ export async function joinCluster(api: Api, call: HttpRequest): Promise<Response
     return welcome(api, call, { id: member.id, version, security, upstreams }, 201);
   }
   const { shards: lostShards = [] } = replace ? lastReplicasAt(stateOf(api), replace.id) : {};
+  const change = { kind: "join", cluster, token, tokenHash, member, replace } as const;
   try {
-    const version = await commitChange(api, call, { kind: "join", cluster, token, tokenHash, member, replace });
+    if (replace && lostShards.length > 0 && !request.acceptLoss) {
+      await mustHaveToken(api, call, change, member.region);
+      // Other refusals come first: nobody should be asked to give up the shards of a node that lives.
+      const trial = api.plane.preview(proposalOf(api, call, change));
+      throw trial.ok
+        ? lossRefusal(api, replace.id)
+        : new ProblemError(trial.slug, trial.message, { status: trial.status });
+    }
+    const version = await commitChange(api, call, change);
     return welcome(api, call, { id: member.id, version, security, lostShards }, 201);
   } catch (error) {
     const { version } = stateOf(api);
@@ -68,6 +78,12 @@ export async function joinCluster(api: Api, call: HttpRequest): Promise<Response
     api.env.log.info("join.answered-again", { member: member.id });
     return welcome(api, call, { id: member.id, version, security }, 200);
   }
+}
+
+function lossRefusal(api: Api, node: string): ProblemError {
+  const { sentence } = lastReplicasAt(stateOf(api), node);
+  const message = `replacing ${node} would lose data${sentence}. Bring its disk back, or accept the loss: \`starling join MEMBER --replace ${node} --yes\` (in the API, "acceptLoss": true)`;
+  return new ProblemError("too-few-copies", message, { status: 409 });
 }
 
 /** Checks a token without using it up. A caller without one must not make this node query all owners, or learn a follower's upstream. */

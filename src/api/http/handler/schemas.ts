@@ -259,12 +259,13 @@ export const joinRequestSchema = z
       addresses: z.strictObject({ client: address, gossip: address, peer: address }).optional(),
     }),
     replace: id.optional(),
+    acceptLoss: z.boolean().optional(),
     follower: z.boolean().optional(),
     certificate: z.strictObject({ publicKey: z.string().max(1_000), hosts: z.array(host).max(32) }).optional(),
   })
   .openapi("Join", {
     description:
-      "Addresses are host:port, as other nodes reach them. `replace` names a dead member. A `follower` needs no addresses. With `certificate`, the cluster's own " +
+      "Addresses are host:port, as other nodes reach them. `replace` names a dead member; if that has the last copy of a shard, the request needs `acceptLoss`. A `follower` needs no addresses. With `certificate`, the cluster's own " +
       "authority issues one: it has the node's public key (PEM), and the names by which clients address the node.",
   });
 export const ofClusterSchema = z.strictObject({ cluster: cluster.optional() }).openapi("OfCluster");

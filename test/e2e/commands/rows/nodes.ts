@@ -4,6 +4,7 @@ import { existsSync, mkdirSync, writeFileSync } from "node:fs";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { join } from "node:path";
+import { text } from "node:stream/consumers";
 import { onTestFinished } from "vitest";
 import { ensurePlan } from "../../../../src/cli/demo/dev-plan.ts";
 import { Operator, type Run, tempFolder } from "../../../cli/apply/kit.ts";
@@ -14,17 +15,18 @@ import { HARMLESS, type PartialRun, type Removal, type Row, type Rows } from "..
 
 // The commands that run nodes, and those that change or observe the cluster's members.
 
-/** The JSON for each request, by its method and path. `at` is the server's own address. */
-type Script = (at: string) => Readonly<Record<string, object>>;
+/** The JSON for each request, by its method and path. A problem has a `status`. `at` is the server's own address. */
+type Script = (at: string, requestBody: string) => Readonly<Record<string, object>>;
 
 /** Stands in for a node in a state that takes a real cluster long to reach. A request that the script doesn't have gets 400. */
 async function scripted(script: Script): Promise<{ calls: string[]; run(...words: string[]): Promise<Run> }> {
   const calls: string[] = [];
-  const server = createServer((request, response) => {
+  const server = createServer(async (request, response) => {
     const call = `${request.method} ${request.url}`;
     calls.push(call);
-    const body = script(at)[call];
-    request.resume().on("end", () => response.writeHead(body ? 200 : 400).end(JSON.stringify(body ?? {})));
+    const body = script(at, await text(request))[call];
+    const { status = 200 }: { status?: number } = body ?? { status: 400 };
+    response.writeHead(status).end(JSON.stringify(body ?? {}));
   });
   await once(server.listen(0, "127.0.0.1"), "listening");
   onTestFinished(() => void server.close());
@@ -100,6 +102,24 @@ function networkChange(line: string): Row {
   return { removes: "nothing", does: { "a node doesn't get the change": run } };
 }
 
+/** The member that is replaced has the last copy of a shard. */
+function replacement(...command: string[]): Row["removes"] {
+  const prepare = async (): Promise<Removal> => {
+    const welcome = { cluster: { id: "c", name: "birds", salt: "00".repeat(16) }, seeds: [], version: 7 };
+    const refusal = { status: 409, type: "too-few-copies", title: "us has the last copy of eu.0" };
+    const { run } = await scripted((_, body) => ({
+      "POST /cluster/join": body.includes('"acceptLoss":true') ? welcome : refusal,
+    }));
+    const dataDir = join(tempFolder(), "data");
+    const words = [...command, "ADDRESS", "--token", "abcd.secret", "--replace", "us", "--node.data_dir", dataDir];
+    return {
+      run: (...more) => run(...words, ...more),
+      isIntact: async () => !existsSync(join(dataDir, "cluster.json")),
+    };
+  };
+  return { "--replace": prepare };
+}
+
 function departure(mode: "drain" | "decommission", options = ""): Row {
   const script = () => ({ [`POST /cluster/nodes/us/${mode}`]: DRAINING, ...FAILED_DRAIN });
   // The node hands over its data before it leaves.
@@ -163,7 +183,7 @@ export const NODES: Rows = {
     does: "all or nothing",
   },
   init: HARMLESS,
-  join: HARMLESS,
+  join: { removes: replacement("join"), does: "all or nothing" },
   leave: HARMLESS,
   drain: departure("drain"),
   decommission: departure("decommission", " --cluster birds"),
@@ -185,7 +205,7 @@ export const NODES: Rows = {
   "cluster consensus": HARMLESS,
   "cluster snapshot": HARMLESS,
   "cluster join": {
-    removes: "nothing",
+    removes: replacement("cluster", "join"),
     does: {
       "the node doesn't become active": partial("cluster join us ADDRESS --timeout 0s", (at) => ({
         "GET /cluster/nodes": { nodes: [member("us", at, { memberState: "joining" })] },
