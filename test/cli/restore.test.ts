@@ -6,11 +6,13 @@ import { CliError, EXIT } from "../../src/cli/framework/exit.ts";
 import { NodeClient } from "../../src/cli/framework/http-client.ts";
 import { EncryptedLines } from "../../src/cli/framework/temporary.ts";
 import { makeOwnCluster, saveOwnCluster } from "../../src/cli/node/cluster-file.ts";
+import { mustKeepTokens } from "../../src/cli/restore/client-auth.ts";
+import { confirmEffects, effectsOf, publicObjectsEffects } from "../../src/cli/restore/effects.ts";
 import { columnsOf, type Difference, differences } from "../../src/cli/restore/export-diff.ts";
-import { mustAgreeToRights, noteReturning, ReturningMembers } from "../../src/cli/restore/memberships.ts";
-import { failOnLosses, timeOf } from "../../src/cli/restore/options.ts";
+import { noteReturning, ReturningMembers } from "../../src/cli/restore/memberships.ts";
+import { lossesOf, timeOf } from "../../src/cli/restore/options.ts";
 import { RestorePlan } from "../../src/cli/restore/plan.ts";
-import { fetchLiveSets } from "../../src/cli/restore/protection.ts";
+import { effectsOfExposure, fetchLiveSets } from "../../src/cli/restore/protection.ts";
 import { restoreSettings } from "../../src/cli/restore/settings.ts";
 import { mustStandAlone } from "../../src/cli/restore/shards.ts";
 import {
@@ -22,6 +24,7 @@ import {
 import type { ObjectRecord } from "../../src/cluster/backup/restore/objects.ts";
 import { openSqliteStore } from "../../src/storage/sqlite/store.ts";
 import { commitOf } from "../../src/storage/store.ts";
+import { FULL_STATE } from "../core/metadata/kinds-and-events/full-state.ts";
 
 let folder = "";
 beforeEach(() => {
@@ -43,9 +46,34 @@ test("restored shards leave their directory only when they need its commit log n
 
 test("a restore that leaves out objects or changes fails, and says that its directory can be used", () => {
   const lacking = [{ bucket: "box", key: "k" }] as unknown as ObjectRecord[];
-  expect(() => failOnLosses("data", { lacking: [], waiting: 0 })).not.toThrow();
-  expect(() => failOnLosses("data", { lacking, waiting: 0 })).toThrow(/box\/k\n.*can start on data/);
-  expect(() => failOnLosses("data", { lacking: [], waiting: 2 })).toThrow("2 changes are left out");
+  const none = { lacking: [], waiting: 0, writes: [] };
+  expect(lossesOf("data", none)).toEqual([]);
+  expect(lossesOf("data", { ...none, lacking }).join("\n")).toMatch(/box\/k\n.*can start on data/);
+  expect(lossesOf("data", { ...none, waiting: 2 }).join()).toContain("2 changes are left out");
+});
+
+test("a restored cluster requires tokens if the old one did, and an older backup with rights needs a choice", () => {
+  const { security: _, ...state } = FULL_STATE;
+  const bare = { ...state, apiTokens: new Map(), roles: new Map(), issuers: new Map() };
+  const keeps = (requiresToken: boolean | null, of = state, from = "default"): boolean =>
+    mustKeepTokens(
+      { requiresToken, state: of, newest: of },
+      { settings: [{ name: "security.clients", value: "", shown: "", from }] },
+    );
+  expect([keeps(true), keeps(false), keeps(null, bare)]).toEqual([true, false, false]);
+  expect(() => keeps(null)).toThrow("--security.clients tokens");
+  expect([keeps(true, state, "node.toml"), keeps(null, state, "--security.clients")]).toEqual([false, false]);
+});
+
+test("public objects, bounded counters and unknown regions need consent", async () => {
+  const plan = new RestorePlan({}, join(folder, "lines"));
+  expect(effectsOf(plan)).toEqual([]);
+  plan.madePublic.add("photo");
+  plan.counters.add("seats");
+  await expect(confirmEffects({}, effectsOf(plan))).rejects.toThrow(/public again \(photo\).*\(seats\)\n.*--yes/);
+  expect(effectsOfExposure({ regionsUnknown: true })).toHaveLength(1);
+  const effectsAt = (atMs: number): string[] => publicObjectsEffects([{ atMs, hasChunks: true }]);
+  expect([effectsAt(1).length, effectsAt(Number.POSITIVE_INFINITY).length]).toEqual([1, 0]);
 });
 
 describe("a directory into which backups are restored", () => {
@@ -201,9 +229,10 @@ test("for a token that may not read the roles, each set counts that a role could
   const notes: string[] = [];
   noteReturning({ note: (text) => notes.push(text) }, members, "back");
   expect([notes[0], notes[1], notes.at(-1)]).toEqual(["back (101):", '  "\\x9b2J" in b/a/b', "  and 1 more"]);
-  for (const ask of [null, async () => ""]) await expect(mustAgreeToRights({}, ask)).rejects.toThrow("--yes");
-  await mustAgreeToRights({}, async () => "y");
-  await mustAgreeToRights({ dryRun: true }, null);
+  const effects = effectsOfExposure({ memberships: members, rolesUnknown: true });
+  await expect(confirmEffects({}, effects)).rejects.toThrow("--yes");
+  await confirmEffects({ yes: true }, effects);
+  await confirmEffects({ dryRun: true }, effects);
 });
 
 test("lines in a temporary file come back as they were, and the file has none of them", async () => {

@@ -130,6 +130,8 @@ describe("starling backup verify", () => {
       code: 1,
       stdout: `damaged\t${file} is damaged: its content doesn't match its name\n`,
     });
+    expect(backup("verify", "--from", place)).toMatchObject({ code: 1, stdout: expect.stringContaining(file) });
+    expect(backup("verify", "--quick", "--from", place).stdout).toContain("are there with their sizes");
     writeFileSync(join(place, file), whole);
     expect(backup("verify", "--deep", "--from", place)).toMatchObject({
       code: 2,
@@ -140,7 +142,7 @@ describe("starling backup verify", () => {
   it("names a missing file, whichever it is", () => {
     expect(files).toHaveLength(8);
     expect(backup("verify", "--from", place).stdout).toMatch(
-      /^3 backups: all 5 files \(.*\) are there with their sizes\n.*from 2026-12-22 12:5.* UTC\n$/,
+      /^3 backups: all 5 files \(.*\) are as they were written\n.*from 2026-12-22 12:5.* UTC\n$/,
     );
     for (const file of files.sort().filter((_, at) => at !== 6)) {
       const whole = readFileSync(join(place, file));

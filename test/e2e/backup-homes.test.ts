@@ -66,7 +66,7 @@ test("a cluster with homes is backed up under writes, and restored with all reco
   expect(back).toContain("0 10 records are brought back, 0 are set back, 0 are deleted");
   expect(await asked(`${url}/v1/kv/eu-shop/k3`)).toBe(records.get("eu-shop/k3"));
   await asked(`${url}/v1/kv/later/k`, json("PUT", 1));
-  expect(await printed("move", "later", "--to", "us", "--node", url)).toMatch(/^0 /);
+  expect(await printed("move", "later", "--to", "us", "--node", url, "--yes")).toMatch(/^0 /);
   await printed("backup", "now", "--node", url);
 
   for (const region of REGIONS) {
@@ -77,7 +77,8 @@ test("a cluster with homes is backed up under writes, and restored with all reco
   expect(await printed("backup", "verify", ...FROM)).toMatch(/^0 .*home eu can be restored.*home us can be restored/s);
   const eu = await next.add("eu1");
   const into = ["restore", ...FROM, "--at", at, "--into", eu.dataDir, ...withoutDataDir(eu)];
-  expect(await printed(...into, "--later", "us")).toMatch(/^0 .* has 80 records.*--shards us/s);
+  expect(await printed(...into, "--later", "us")).toMatch(/^2 .*not confined now: later.*--yes/s);
+  expect(await printed(...into, "--later", "us", "--yes")).toMatch(/^0 .* has 80 records.*--shards us/s);
   await next.start("eu1");
   await until("eu1 is ready", () => next.isReady(eu), 20_000);
   const us = await next.join("us1", eu);

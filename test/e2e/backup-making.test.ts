@@ -27,13 +27,16 @@ function filesIn(folder: string): string[] {
   return existsSync(path) ? readdirSync(path).sort() : [];
 }
 
-async function backUp(node: string): Promise<{ state: string; backup: { name: string; before: string | null } }> {
+async function backUp(
+  node: string,
+  unreachable?: string,
+): Promise<{ state: string; backup: { name: string; before: string | null } }> {
   const { code, stdout, stderr } = await starlingWith(
     { STARLING_NODE: cluster.node(node).url },
     ["backup", "now", "--json"],
     ANSWER_MS,
   );
-  expect([code, stderr]).toEqual([0, ""]);
+  expect([code, stderr]).toEqual(unreachable ? [1, expect.stringContaining(`what ${unreachable} wrote`)] : [0, ""]);
   return JSON.parse(stdout);
 }
 
@@ -52,7 +55,7 @@ test("a node that is killed in the middle of a backup leaves the archive whole, 
   await fetch(`${cluster.node("eu").url}/v1/backup`, json("POST", {}));
   await until("it stores files", async () => filesIn("log").length > before, ANSWER_MS);
   await cluster.kill("eu");
-  const next = await backUp("us");
+  const next = await backUp("us", "eu");
   expect(next).toMatchObject({
     state: "done",
     backup: { before: filesIn("manifest").at(-2)?.replace(".json.gz", "") },

@@ -163,7 +163,11 @@ describe("a cluster with backups", () => {
     await put("eu", "lost/only-there", "taken behind the cut");
     await fetch(`${node("us").url}/v1/kv/lost/deleted`, { method: "DELETE" });
     await put("us", "lost/changed", "new");
-    await backUp("eu");
+    const env = { ...s3Keys, STARLING_NODE: node("eu").url };
+    expect(await starlingWith(env, ["backup", "now", "--to", ARCHIVE], COMMAND_MS)).toMatchObject({
+      code: 1,
+      stderr: expect.stringContaining("may be missing what us wrote"),
+    });
     await old.kill("eu");
     rmSync(node("eu").dataDir, { recursive: true });
     expect(await get(node("us").url, "lost/only-there")).toBe(404);

@@ -77,7 +77,9 @@ test("without --at, deletes count among the writes that are undone, and a restor
   expect(await restore("undone", "--exact")).toContain("the newest backup may be from after the accident");
   await fill("undone", 1, 2);
   for (const key of ["k1", "k2"]) await textAt(`${url}/v1/kv/undone/${key}`, { method: "DELETE" });
-  expect(await restore("undone", "--exact")).toMatch(/^0 .*3 records were written or deleted after the backup/s);
+  expect(await restore("undone", "--exact", "--yes")).toMatch(
+    /^0 .*3 records were written or deleted after the backup/s,
+  );
 });
 
 test("backups of another cluster are named as the reason why a fresh backup doesn't help", async () => {
@@ -87,7 +89,8 @@ test("backups of another cluster are named as the reason why a fresh backup does
     await other.founded();
     const args = ["--node", other.node("us").url, "--at", await moment(), "--exact"];
     expect(await restore("shop", ...args)).toMatch(/^1 .*another cluster \(id e2e\) than the live one \(id other\)/s);
-    expect(await restore("shop", "--node", other.node("us").url)).toMatch(
+    expect(await restore("shop", "--node", other.node("us").url)).toMatch(/^2 .*of another cluster.*--yes/s);
+    expect(await restore("shop", "--node", other.node("us").url, "--yes")).toMatch(
       /^0 .*are of the cluster \S+ \(id e2e\), but the node belongs to another one, \S+ \(id other\)/s,
     );
     expect(await restore("shop", "--dry-run")).not.toContain("another one");
@@ -150,7 +153,7 @@ test("what has expired since the moment is named, and a record that was renewed 
   for (const key of ["plain", "part"]) await textAt(`${url}/v1/kv/brief/${key}`, { method: "DELETE" });
   await textAt(`${url}/v1/ops/brief/plain`, bound);
   await until("they have expired", async () => (await countOf("brief")) === 3, 60_000);
-  const said = await restore("brief", "--at", at, "--exact");
+  const said = await restore("brief", "--at", at, "--exact", "--yes");
   expect(said).toMatch(/^0 .*2 records of that time have expired since.*: gone, renewed\n/s);
   expect(said).toContain("some values of these records have expired since, and are not restored: part\n");
   expect(said).toContain("these holds of that time have expired since: ann");
@@ -187,7 +190,8 @@ test("a dropped bucket gets its settings back, and a hold that comes back gives 
   await textAt(`${url}/v1/holds/stock/ann?ttl=1h`, json("POST", take));
   await printed("backup", "now");
   expect(await printed("bucket", "drop", "stock", "--confirm", "stock")).toMatch(/^0 /);
-  expect(await restore("stock")).toMatch(
+  expect(await restore("stock")).toMatch(/^2 .*can be taken again \(seats\).*--yes/s);
+  expect(await restore("stock", "--yes")).toMatch(
     /^0 3 records are brought back.*settings are brought back.*seats.*Holds .* give nothing back.*plain values.*ann/s,
   );
   expect(JSON.parse(await textAt(`${url}/v1/buckets/stock`))).toMatchObject(settings);
@@ -212,7 +216,7 @@ test("settings that changed between the backups around the moment are named, and
   await printed("backup", "now");
   for (const bucket of ["older", "later"]) await printed("bucket", "drop", bucket, "--confirm", bucket);
   expect(await restore("older", "--at", at)).toMatch(/^0 .*ttl 1h.*no backup says when. These are the earlier ones/s);
-  expect(await restore("later", "--at", at)).toMatch(/^0 .*settings are not brought back.*--ttl 5s/s);
+  expect(await restore("later", "--at", at)).toMatch(/^1 .*settings are not brought back.*--ttl 5s/s);
   expect(JSON.parse(await textAt(`${url}/v1/buckets/later`)).ttl ?? null).toBeNull();
   expect(await restore("steady", "--at", at)).not.toContain("settings");
   const into = ["--into", join(cluster.dir, "unsure"), "--cluster.name", "again"];
@@ -231,8 +235,8 @@ test("a document and a record of another type replace each other, and a new docu
   await expect.poll(() => textAt(`${url}/v1/operations/${id}`), { timeout: 30_000 }).not.toContain('"state":"running"');
   for (const key of ["anew", "k0"]) await write(key, "second");
   await textAt(`${url}/v1/kv/notes/replaced`, json("PUT", 1));
-  expect(await restore("notes", "--at", at, "--changed")).toMatch(
-    /^0 0 records are brought back, 2 are set back.*documents .*: anew.*kv del/s,
+  expect(await restore("notes", "--at", at, "--changed", "--yes")).toMatch(
+    /^1 0 records are brought back, 2 are set back.*documents .*: anew.*kv del/s,
   );
   await printed("kv", "del", "notes", "anew");
   expect(await restore("notes", "--at", at)).toMatch(/^0 1 records are brought back/);
@@ -249,7 +253,7 @@ test("deleted objects come back, and later versions stay", async () => {
   await printed("backup", "now");
   await fetch(`${s3}/docs/lost`, { method: "DELETE" });
   const second = (await put("docs/edited", "second")).headers.get("x-amz-version-id");
-  expect(await restore("docs", "--changed")).toMatch(/^0 1 records are brought back, 1 are set back/);
+  expect(await restore("docs", "--changed", "--yes")).toMatch(/^0 1 records are brought back, 1 are set back/);
   const paths = ["lost", "edited", `edited?versionId=${second}`];
   expect(await Promise.all(paths.map((path) => textAt(`${s3}/docs/${path}`)))).toEqual([large, large, "second"]);
   expect(await restore("docs", "--changed")).toMatch(/^0 0 records are brought back, 0 are set back/);
@@ -317,7 +321,7 @@ test("temporary files have no plain value, and a signal removes them", async () 
 });
 
 test("after a home is removed, a restore says that records leave its region, and up to when it knows rights", async () => {
-  await printed("home", "set", "fresh", "--buckets", "fr-", "--regions", "eu=1", "--shards", "1");
+  await printed("home", "set", "fresh", "--buckets", "fr-", "--regions", "eu=1", "--shards", "1", "--yes");
   await fill("fr-a", 2, 1);
   expect(await printed("token", "create", "--role", "reader", "--label", "till")).toMatch(/^0 /);
   await printed("backup", "now");
@@ -325,8 +329,9 @@ test("after a home is removed, a restore says that records leave its region, and
   await printed("backup", "now");
   await printed("bucket", "drop", "fr-a", "--confirm", "fr-a");
   expect(await restore("fr-a", "--at", at, "--dry-run")).not.toContain("region");
-  expect(await printed("home", "rm", "fresh")).toMatch(/^0 /);
-  for (const option of ["--dry-run", "--changed"])
+  expect(await printed("home", "rm", "fresh", "--yes")).toMatch(/^0 /);
+  expect(await restore("fr-a", "--at", at)).toMatch(/^2 .*out of their regions.*--yes/s);
+  for (const option of ["--dry-run", "--yes"])
     expect
       .soft(await restore("fr-a", "--at", at, option))
       .toMatch(/^0 .*records of bucket fr-a will be stored in every region, and no longer only in eu/s);
@@ -334,9 +339,10 @@ test("after a home is removed, a restore says that records leave its region, and
   const removedMs = Date.now();
   await printed("backup", "now");
   const into = ["--into", join(cluster.dir, "new"), "--node.region", "eu", "--tokens", "--security.key_file", keyFile];
-  const said = await printed("restore", "--from", backups, "--at", at, ...into);
+  expect(await printed("restore", "--from", backups, "--at", at, ...into)).toMatch(/^2 .*public again.*--yes/s);
+  const said = await printed("restore", "--from", backups, "--at", at, ...into, "--yes");
   expect(Date.parse(/withdrawn after (\S+Z)/.exec(said)?.[1] ?? ""), said).toBeGreaterThan(removedMs);
-  expect(said).toContain("requires no token: add --security.clients tokens");
+  expect(said).not.toContain("security.clients");
 });
 
 test("members who were removed from sets that a role names come back only with a yes", async () => {
@@ -354,11 +360,11 @@ test("members who were removed from sets that a role names come back only with a
   const dataDir = join(cluster.dir, "club");
   const into = ["restore", "--from", backups, "--at", at, "--into", dataDir, "--security.key_file", keyFile];
   expect(await printed(...into)).toMatch(
-    /^1 .*sets under club\/members\/\..*\(2\):\n {2}"cy" in club\/members\/red\n {2}"tess" in club\/members\/till\n.*--yes/s,
+    /^2 .*sets under club\/members\/\..*\(2\):\n {2}"cy" in club\/members\/red\n {2}"tess" in club\/members\/till\n.*--yes/s,
   );
   expect(existsSync(dataDir)).toBe(false);
 
-  expect(await restore("club", "--at", at)).toMatch(/^1 .*\(1\):\n {2}"tess" in club\/members\/till\n.*--yes/s);
+  expect(await restore("club", "--at", at)).toMatch(/^2 .*\(1\):\n {2}"tess" in club\/members\/till\n.*--yes/s);
   expect(await countOf("club")).toBe(1);
   expect(await restore("club", "--at", at, "--changed", "--yes", "--json")).toMatch(
     /^0 .*"memberships":\{"count":2,"first":\[\{"bucket":"club","key":"members\/red","member":"cy"\}/s,
@@ -371,7 +377,7 @@ test("commands say that all new buckets are encrypted, and name the plain ones; 
   await fill("older", 1, 1);
   const put = (address: string, body: string): Promise<string> => textAt(address, { method: "PUT", body });
   const secret = (name: string, bytes = 5_000): string => `SECRET ${name} `.padEnd(bytes, "SECRET ");
-  await printed("home", "set", "scanned", "--buckets", "scans", "--regions", "eu=1", "--shards", "2");
+  await printed("home", "set", "scanned", "--buckets", "scans", "--regions", "eu=1", "--shards", "2", "--yes");
   await textAt(`${s3}/scans`, { method: "PUT" });
   await put(`${s3}/scans?versioning`, "<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>");
   const first = await fetch(`${s3}/scans/large`, { method: "PUT", body: secret("first") });

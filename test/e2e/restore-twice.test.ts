@@ -56,8 +56,9 @@ test("two restores on both sides of a cut count once, also when they repeat an e
     ]);
     await cluster.converged();
   };
-  const options = ["--from", backups, "--bucket", "shop", "--changed"];
-  const done = (gone: number): unknown => expect.stringMatching(`^0 ${gone} records are brought back, 2 are set back`);
+  const options = ["--from", backups, "--bucket", "shop", "--changed", "--yes"];
+  const done = (gone: number, code = 0): unknown =>
+    expect.stringMatching(`^${code} ${gone} records are brought back, 2 are set back`);
 
   await lose();
   expect([await restoreAtEu(...options), await ask("GET", "/v1/export?bucket=shop")]).toEqual([done(4), before]);
@@ -71,8 +72,9 @@ test("two restores on both sides of a cut count once, also when they repeat an e
   // The plans differ: only that of us has the first record, which is no counter.
   await importing([{ key: "a", type: "set", value: [1] }]);
   expect(await Promise.all([printed("us", "restore", ...options), restoreAtEu(...options)])).toEqual([
-    done(4),
-    done(3),
+    // Each restore is partial, because it can't reach the other node.
+    done(4, 1),
+    done(3, 1),
   ]);
   await cluster.network({});
   await cluster.converged();
@@ -88,10 +90,9 @@ test("a restore that is refused one record still warns of those that it wrote, a
   ]);
   await cluster.converged();
   expect(await printed("eu", "backup", "now", "--to", backups)).toMatch(/^0 /);
-  const at = new Date().toISOString();
   expect(await printed("eu", "bucket", "drop", "gear", "--confirm", "gear")).toMatch(/^0 /);
   await ask("PUT", "/v1/schemas/gear?prefix=loan", '{"type":"object"}', "application/json");
-  const restore = (): Promise<string> => restoreAtEu("--from", backups, "--bucket", "gear", "--at", at);
+  const restore = (): Promise<string> => restoreAtEu("--from", backups, "--bucket", "gear", "--yes");
 
   const refused = await restore();
   expect(refused).toMatch(/^1 .*1 records were refused \(loan\), 1 are back/s);

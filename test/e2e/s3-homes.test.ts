@@ -132,7 +132,7 @@ describe.skipIf(lacking)("objects in homes (skipped without restic, and root for
     for (const bucket of ["eu-born", "moved"]) await put(`${url}/${bucket}`);
     for (const path of paths) await put(`${url}/${path}`, textOf(path));
     expect(filesWith(MARKER, us.dataDir)).toHaveLength(paths.length / 2);
-    await spare.printed(null, "move", "moved", "--to", "eu", "--node", eu.url);
+    await spare.printed(null, "move", "moved", "--to", "eu", "--node", eu.url, "--yes");
     await expect.poll(() => filesWith(MARKER, us.dataDir), PATIENCE).toEqual([]);
     await expectAllAt(url);
 
@@ -177,7 +177,16 @@ test(
     for (const path of [box, `${box}/k`])
       await must(fetch(`${path}?acl`, { method: "PUT", headers: { "x-amz-acl": "public-read" } }));
     await must(fetch(`${box}/open?uploadId=${upload}`, { method: "DELETE" }));
-    const { stdout, stderr } = await cluster.starling(node, "restore", "--from", place, "--bucket", "box", "--changed");
+    const { stdout, stderr } = await cluster.starling(
+      node,
+      "restore",
+      "--from",
+      place,
+      "--bucket",
+      "box",
+      "--changed",
+      "--yes",
+    );
     expect(stdout, stderr).toContain("0 records are brought back, 1 are set back");
     expect(stderr).toContain("stay as they are now: acl.");
     expect(await must(fetch(`${box}/k?tagging`))).toContain("right");
@@ -185,7 +194,9 @@ test(
     await cluster.printed(node, "backup", "now");
     const at = new Date().toISOString();
     await cluster.printed(node, "bucket", "drop", "box", "--confirm", "box");
-    await cluster.printed(node, "restore", "--from", place, "--bucket", "box", "--at", at);
+    const restore = ["restore", "--from", place, "--bucket", "box", "--at", at];
+    expect((await cluster.starling(node, ...restore)).stderr).toMatch(/makes the bucket public again.*--yes/s);
+    await cluster.printed(node, ...restore, "--yes");
     expect(await must(fetch(`${box}?acl`))).toContain("AllUsers");
   },
 );

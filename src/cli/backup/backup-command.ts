@@ -1,8 +1,9 @@
-import { Command } from "commander";
+import { Command, Option } from "commander";
 import { withExamples } from "../framework/context.ts";
 import type { OpenRestoring } from "../restore/options.ts";
 import { withArchive } from "./archive-options.ts";
 import { backupNowCommand } from "./backup-now.ts";
+import type { VerifyOptions } from "./backup-views.ts";
 
 /** `starling backup`: makes a backup, lists the backups in a cluster's archive, and verifies that the archive is complete. */
 export function backupCommand(open: OpenRestoring): Command {
@@ -29,14 +30,18 @@ function listCommand(): Command {
 
 function verifyCommand(open: OpenRestoring): Command {
   const command = withArchive(new Command("verify"))
-    .description("check whether an archive has the files of all its backups; needs no running node. Exit code 1 if not")
-    .option("--deep", "also read all files, rebuild the data of the newest backup, and compare its digests")
-    .action(async ({ deep = false }: { readonly deep?: boolean }, self: Command) =>
-      (await import("./backup-views.ts")).verifyBackups(self, deep, open),
+    .description(
+      "check the hashes of all files of an archive; needs no running node. Exit code 1 if one is lost or damaged",
+    )
+    .addOption(new Option("--quick", "compare only the sizes of files, which misses changed bytes").conflicts("deep"))
+    .option("--deep", "also rebuild the data of the newest backup, and compare its digests")
+    .action(async (options: VerifyOptions, self: Command) =>
+      (await import("./backup-views.ts")).verifyBackups(self, options, open),
     );
   return withExamples(
     command,
-    ["is every file there?", "backup verify --from /backups"],
+    ["is every file intact?", "backup verify --from /backups"],
+    ["is every file there?", "backup verify --quick --from /backups"],
     [
       "once a month: does the newest backup restore the data that the cluster had?",
       "backup verify --deep --from s3://birds/backups",

@@ -5,6 +5,7 @@ import { type Context, contextOf, withExamples } from "../framework/context.ts";
 import { CliError, EXIT } from "../framework/exit.ts";
 import { formatBytes, formatCount, formatSpan } from "../output/format.ts";
 import { ProgressBar } from "../output/progress.ts";
+import { printOutcome } from "./outcome.ts";
 
 export type BackupRunResponse = ResponseOf<"POST /v1/backup">;
 
@@ -25,7 +26,7 @@ export function backupNowCommand(): Command {
       const context = contextOf(self);
       const { out } = context;
       const run = await backUp(context, to, full);
-      out.result(run, () => {
+      printOutcome(out, run, missingFrom(run), () => {
         if (!run.backup) return;
         const tookMs = Date.parse(run.finished ?? run.started) - Date.parse(run.started);
         const contents =
@@ -35,22 +36,13 @@ export function backupNowCommand(): Command {
         out.line(
           `${contents}${where}: ${formatBytes(run.storedBytes)} in ${formatSpan(tookMs)} (rows: ${formatCount(run.rows)}, changes: ${formatCount(run.entries)})`,
         );
-        for (const { node, since } of run.without)
-          out.note(
-            `the backup may be missing what ${node} wrote${since === null ? "" : ` since ${since}`}: later backups will include it, once this node receives that node's writes again`,
-          );
         if (run.damage) out.note(damageText(run.damage));
         for (const { shard, damage } of run.shards?.made ?? [])
           if (damage) out.note(`shard ${shard}: ${damageText(damage)}`);
         printShards(context, run.shards?.made ?? []);
       });
       const { trouble: lastError } = await context.client.get("/v1/backup");
-      if (run.state === "done" && lastError !== null) out.note(lastError);
-      if (run.state === "failed")
-        throw new CliError(
-          EXIT.failed,
-          `${run.backup ? "the backup was stored, but the archive is incomplete" : "there is no backup"}: ${run.reason}`,
-        );
+      if (lastError !== null) out.note(lastError);
     });
   return withExamples(
     command,
@@ -66,6 +58,24 @@ export async function backUp(context: Context, to?: string, full = false): Promi
   // Nodes of earlier releases refuse the field `full`, so it is sent only if it is true.
   const body = { ...(to !== undefined && { to }), ...(full && { full }) };
   return untilDone(context, await context.client.json("POST", "/v1/backup", body));
+}
+
+/** Damage in earlier backups isn't among these, because the node has then made a full backup that needs none of them. */
+function missingFrom({ state, backup, reason, without, shards }: BackupRunResponse): string[] {
+  const failure = `${backup ? "the backup was stored, but the archive is incomplete" : "there is no backup"}: ${reason}`;
+  const holders = [...new Set(shards?.made.flatMap((shard) => shard.without))].sort();
+  return [
+    ...(state === "failed" ? [failure] : []),
+    ...without.map(
+      ({ node, since }) =>
+        `the backup may be missing what ${node} wrote${since === null ? "" : ` since ${since}`}: later backups will include it, once this node receives that node's writes again`,
+    ),
+    ...(holders.length > 0
+      ? [
+          `shards may be missing the last writes of ${holders.join(", ")}: later backups will include them, once these nodes are reachable`,
+        ]
+      : []),
+  ];
 }
 
 function damageText(damage: string): string {
@@ -88,11 +98,6 @@ function printShards({ out }: Context, made: readonly ShardBackup[]): void {
     const bytes = shards.reduce((sum, { storedBytes }) => sum + storedBytes, 0);
     out.line(`${formatCount(shards.length)} shards in ${to}: ${formatBytes(bytes)}`);
   }
-  const unreachable = [...new Set(made.flatMap(({ without }) => without))].sort();
-  if (unreachable.length > 0)
-    out.note(
-      `shards may be missing the last writes of ${unreachable.join(", ")}: later backups will include them, once these nodes are reachable`,
-    );
 }
 
 async function untilDone({ out, client }: Context, started: BackupRunResponse): Promise<BackupRunResponse> {

@@ -20,6 +20,7 @@ import type { Output } from "../output/output.ts";
 import type { OpenRestoring } from "../restore/options.ts";
 import { openArchive, readingArchive } from "./archive-options.ts";
 import { spansOf } from "./home-spans.ts";
+import { printOutcome } from "./outcome.ts";
 
 // Lists and verifies the backups in an archive.
 
@@ -33,7 +34,9 @@ export function listBackups(command: Command): Promise<void> {
     const { found, lacking } = await coverageOf(archive, manifests);
     const shards = found.map(shardView);
     const ofHomes = found.length + lacking.length > 0 && { shards, lacking: lacking.map(({ name }) => name) };
-    out.result({ cluster, backups, plain, damaged: damaged.map(({ file }) => file), ...ofHomes }, () => {
+    const result = { cluster, backups, plain, damaged: damaged.map(({ file }) => file), ...ofHomes };
+    const unlisted = damaged.map(({ detail }) => detail);
+    printOutcome(out, result, unlisted, () => {
       out.table(
         ["time (UTC)", "node", "size", "records", "other nodes"],
         backups.map(({ atMs, node, sizeBytes, records, lacks }) => [
@@ -51,27 +54,35 @@ export function listBackups(command: Command): Promise<void> {
           `bucket ${bucket} was encrypted later: backups up to ${timeText(untilMs)} may hold its values in plain text`,
         );
     });
-    if (damaged.length > 0)
-      throw new CliError(
-        EXIT.failed,
-        damaged.map(({ detail }) => detail),
-      );
   });
 }
 
-export function verifyBackups(command: Command, isDeep: boolean, openRestoring: OpenRestoring): Promise<void> {
+export interface VerifyOptions {
+  readonly quick?: boolean;
+  readonly deep?: boolean;
+}
+
+export function verifyBackups(command: Command, options: VerifyOptions, openRestoring: OpenRestoring): Promise<void> {
+  const { deep: isDeep = false, quick: isQuick = false } = options;
   return readingArchive(async () => {
     const out = outputOf(command);
     const { archive, places, hasKey, values } = await openArchive(command);
     if (isDeep && !hasKey && (await archive.newest())?.isSealed)
       throw new CliError(EXIT.usage, "these backups are encrypted: name the file with their key with --key-file");
-    const files = await verifyCluster(archive, places, isDeep ? digestsBy(openRestoring, values) : null);
+    const depth = isDeep ? digestsBy(openRestoring, values) : isQuick ? "sizes" : "hashes";
+    const files = await verifyCluster(archive, places, depth);
     // Each replica's archive may be complete, while one of them is too old to be restored with the others.
     const mayBeInconsistent = isDeep && files.shards !== undefined && files.findings.length === 0;
     const detail = mayBeInconsistent ? await (await openRestoring(values)).whyNotRestorable(archive) : null;
     const verified: VerifiedCluster =
       detail === null ? files : { ...files, findings: [{ kind: "gap", file: null, detail }] };
-    out.result(verified, () => showVerification(out, verified, isDeep));
+    const unchecked = verified.uncheckedChunks
+      ? [
+          `the hashes of ${formatCount(verified.uncheckedChunks)} encrypted chunks are not checked: name their key with --key-file, or compare only sizes with --quick`,
+        ]
+      : [];
+    const checked = isQuick || unchecked.length > 0 ? CHECKED.sizes : isDeep ? CHECKED.data : CHECKED.hashes;
+    printOutcome(out, verified, unchecked, () => showVerification(out, verified, checked));
     const { length } = verified.findings;
     if (length > 0)
       throw new CliError(EXIT.failed, [
@@ -80,6 +91,12 @@ export function verifyBackups(command: Command, isDeep: boolean, openRestoring: 
       ]);
   });
 }
+
+const CHECKED = {
+  sizes: "there with their sizes",
+  hashes: "as they were written",
+  data: "as they were written, and restore the data that the cluster had",
+};
 
 /** Findings that name no file have their own advice. */
 function remedyFor({ findings }: VerifiedCluster): string[] {
@@ -187,11 +204,10 @@ function sinceText(ms: number, nowMs: number): string {
 function showVerification(
   out: Output,
   { backups, files, sizeBytes, fromMs, toMs, lost, findings, lackingObjects, unheard, shards = [] }: VerifiedCluster,
-  isDeep: boolean,
+  checked: string,
 ): void {
   for (const { kind, detail } of findings) out.row([out.color.red(kind), detail]);
   if (findings.length > 0 || fromMs === null || toMs === null) return;
-  const checked = isDeep ? "as they were written, and restore the data that the cluster had" : "there with their sizes";
   out.line(
     `${formatCount(backups)} backups: all ${formatCount(files)} files (${formatBytes(sizeBytes)}) are ${checked}`,
   );

@@ -17,8 +17,8 @@ import { Ended } from "../framework/signals.ts";
 import { inTemporaryDirectory } from "../framework/temporary.ts";
 import { formatCount } from "../output/format.ts";
 import { preview } from "../output/output.ts";
-import { terminal } from "../output/prompt.ts";
 import { BodyEncryptor, withoutPlainBodies } from "./body-encryptor.ts";
+import { confirmEffects, effectsOf, replacedCount } from "./effects.ts";
 import { columnsOf, type Difference, differences, type ExportLine, isSame } from "./export-diff.ts";
 import { coverMoment } from "./fresh-backup.ts";
 import { expiryCheck } from "./lifecycle.ts";
@@ -37,16 +37,32 @@ import {
 import { type Changes, isReplacing, KeySample, RestorePlan } from "./plan.ts";
 import { pastOf } from "./point-in-time.ts";
 import { withLivePolicies } from "./policies.ts";
-import { confirmExposure, confirmMemberships, fetchLiveSets, isEncryptedNow, reopenIfDropped } from "./protection.ts";
-import { noteSideEffects, printResult } from "./report.ts";
-import { bucketRecordOf, changedSettings, changedVersioning, type Versioning } from "./s3-settings.ts";
+import {
+  checkMemberships,
+  checkRegions,
+  type Exposure,
+  effectsOfExposure,
+  fetchLiveSets,
+  isEncryptedNow,
+  reopenIfDropped,
+} from "./protection.ts";
+import { documentsText, noteSideEffects, printResult, type Report, unrestored } from "./report.ts";
+import { bucketRecordOf, changedSettings, changedVersioning, reopensBucket, type Versioning } from "./s3-settings.ts";
 import { restoreSettings, unsureText } from "./settings.ts";
-import { DELETES_NOTHING, type Outcome, predictRefusals, writeChanges } from "./writes.ts";
+import { DELETES_NOTHING, type Outcome, PartlyWritten, predictRefusals, writeChanges } from "./writes.ts";
 
 /** One run of `restore --bucket`. */
 interface Job extends Context, Pick<OpenedArchive, "archive" | "places" | "cluster"> {
   readonly options: RestoreOptions & { readonly bucket: string };
   readonly restoring: BackupRestorer;
+}
+
+interface PlannedJob extends Job {
+  readonly asOf: string;
+  readonly unsure: UncertainSettings | null;
+  readonly home: Home | null;
+  /** Why the backups may be missing writes from before the point in time; empty if they have all. */
+  readonly uncovered: readonly string[];
 }
 
 interface Compared {
@@ -55,6 +71,8 @@ interface Compared {
   readonly objects: readonly ObjectRecord[];
   readonly members: Returning;
   readonly s3Settings: readonly string[];
+  /** True if the bucket comes back with settings that allow public reading. */
+  readonly isReopened: boolean;
   readonly versioning: Versioning | null;
 }
 
@@ -77,7 +95,7 @@ export async function restoreBucket(open: OpenRestoring, options: Job["options"]
   const { archive, places, cluster } = await openArchive(self);
   const restoring = await open(effectiveSettings(self, true).values);
   const job = { ...contextOf(self), options, restoring, archive, places, cluster };
-  await ensureFreshBackup(job, atMs);
+  const uncovered = await ensureFreshBackup(job, atMs);
   const plans = await withLivePolicies(
     job.client,
     options.bucket,
@@ -87,12 +105,17 @@ export async function restoreBucket(open: OpenRestoring, options: Job["options"]
   noteMoment(job.out, atMs, newestMs);
   const unsure = plans[0]?.unsureSettings ?? null;
   const home = plans[0] ? homeOf(plans[0].state, options.bucket) : null;
+  const asOf = asOfText(atMs, newestMs);
   try {
     await inTemporaryDirectory("starling-restore-", async (dir) => {
       const past = await pastOf(restoring, plans, scopeOf(options), dir);
-      await bringBack({ ...job, unsure, home }, past, asOfText(atMs, newestMs), dir).finally(() => past.stop());
+      await bringBack({ ...job, asOf, unsure, home, uncovered }, past, dir).finally(() => past.stop());
     });
   } catch (error) {
+    if (error instanceof PartlyWritten) {
+      const missing = [...error.lines, "the restore may have written a part of the records: repeat it"];
+      job.out.partial({ bucket: options.bucket, dryRun: false, asOf }, missing, () => {}, error.exitCode);
+    }
     if (error instanceof Ended && !options.dryRun)
       job.out.note("the restore was interrupted, and may have written a part of the records: repeat it");
     throw error;
@@ -104,24 +127,25 @@ function scopeOf({ bucket, record, prefix = "" }: Job["options"]): Scope {
 }
 
 /** A record that is missing from the archive looks like one that was created or changed later. So a restore that replaces or deletes needs
- *  all writes up to its point in time. A dry run requests the backup, too: otherwise its prediction would be wrong. */
-async function ensureFreshBackup(job: Job, atMs: number): Promise<void> {
+ *  all writes up to its point in time. A dry run requests the backup, too: otherwise its prediction would be wrong.
+ *  Returns what another restore may miss. */
+async function ensureFreshBackup(job: Job, atMs: number): Promise<string[]> {
   const { options, restoring, archive, out } = job;
   const why = await coverMoment({
     atMs,
     shortfalls: () => restoring.shortfalls(archive, atMs, options.bucket),
     backUp: async () => {
       out.note("the archive doesn't have all writes up to that time: asking the cluster for a fresh backup");
-      await catchUp(job);
+      for (const sentence of await catchUp(job)) out.note(sentence);
       return backUp(job);
     },
     whyHidden: (to) => whyHidden(job, to),
     pause,
   });
-  if (why === null) return;
+  if (why === null) return [];
   if (isReplacing(options))
     throw new CliError(EXIT.failed, `this restore could replace or delete good records: ${why}. Nothing is written`);
-  out.note(`if the restore continues, some records may stay missing or come back with older values: ${why}`);
+  return [`some records may stay missing or come back with older values: ${why}`];
 }
 
 /** Explains why the archive doesn't show a fresh backup. A backup target has a folder for each cluster and key; a restore reads one. */
@@ -139,40 +163,28 @@ async function whyHidden({ client, cluster, places }: Job, to: string): Promise<
   );
 }
 
-async function bringBack(
-  job: Job & { readonly unsure: UncertainSettings | null; readonly home: Home | null },
-  past: Past,
-  asOf: string,
-  dir: string,
-): Promise<void> {
-  const { options, client } = job;
+async function bringBack(job: PlannedJob, past: Past, dir: string): Promise<void> {
+  const { options, client, asOf } = job;
   const { bucket, dryRun = false } = options;
   if (!past.isKnown)
     throw new CliError(
       EXIT.notFound,
       `the backups have no bucket ${preview(bucket)} as of ${asOf}: check the name, or name another time with --at. Nothing is written`,
     );
-  await catchUp(job);
+  const unreachable = await catchUp(job);
   const wasEmpty = !(await hasRecords(past.lines(), options));
   if (wasEmpty) await mustAllowEmpty(job, asOf);
   const encryptor = new BodyEncryptor();
   const noting = { bodyFor: encryptor.note.bind(encryptor) };
   const named = await fetchLiveSets(client);
-  let { changes, objects, members, versioning, s3Settings } = await compare(
-    job,
-    past,
-    join(dir, "lines"),
-    named,
-    noting,
-  );
+  const compared = await compare(job, past, join(dir, "lines"), named, noting);
+  const { objects, members, versioning, s3Settings } = compared;
+  let { changes } = compared;
   const hasPlain = objects.some(({ bodies }) => bodies.some(({ key }) => key === undefined));
   const isEncrypting = hasPlain && (await isEncryptedNow(client, bucket, options));
   if (isEncrypting) encryptor.mustBePossible();
-  const isOfOtherCluster = await confirmOtherCluster(job, changes);
-  await confirmNewestBackup(job, changes, asOf, isOfOtherCluster);
   const isWriting = changes.counts["bring back"] + changes.counts["set back"] > 0;
-  const exposure = isWriting ? await confirmExposure(job, { bucket, home: job.home }, options) : {};
-  const rights = await confirmMemberships(job, members, named, options);
+  const exposure = await confirmChanges(job, compared, named, isWriting);
   if (isWriting && !dryRun) await reopenIfDropped(client, bucket);
   const incomplete = await sendChunks(job, objects, isEncrypting ? encryptor : null);
   if (incomplete.length > 0 || (isEncrypting && !dryRun)) {
@@ -183,11 +195,13 @@ async function bringBack(
     const bodyFor = isEncrypting ? encryptor.encryptedBody.bind(encryptor) : undefined;
     const final = await compare(job, past, join(dir, "final-lines"), named, { leftOut, bodyFor });
     // Sending chunks can take long, and the operator hasn't agreed to undo removals that happened meanwhile.
-    if (named && final.members.count > members.count)
+    if (final.members.count > members.count)
       throw new CliError(
         EXIT.failed,
         "members were removed from sets while this restore ran: repeat it. No record is written",
       );
+    if (!options.yes && replacedCount(final.changes) > replacedCount(changes))
+      throw new CliError(EXIT.failed, "records were changed while this restore ran: repeat it. No record is written");
     ({ changes } = final);
   }
   const reason = RESTORED + asOf;
@@ -195,32 +209,76 @@ async function bringBack(
   // Settings come after all records, because the type or the quota would refuse records that are older than that setting.
   const settings = await restoreSettings(client, past.settings, dryRun || refusal ? null : reason, job.unsure);
   const areSettingsLeftOut = refusal !== null && settings?.outcome === "restored";
-  // After a refusal, the plan's counts would include the refused records, so only its notes are printed.
-  (refusal ? noteSideEffects : printResult)(job.out, changes, {
+  const report: Report = {
     bucket,
     dryRun,
     asOf,
     suspects: past.suspects,
     ...exposure,
-    ...rights,
     ...(settings && !areSettingsLeftOut && { settings }),
     ...(versioning && { versioning }),
     ...(s3Settings.length > 0 && { s3Settings }),
-  });
-  if (areSettingsLeftOut)
-    job.out.note(
-      `the bucket's settings are not restored, because records were refused. To set them: ${settings.command}`,
-    );
-  if (job.unsure && (settings || job.unsure.knownBy === "none")) job.out.note(unsureText(job.unsure));
-  adviseEarlierTime(job, changes, wasEmpty);
+  };
   const predicted = dryRun && isWriting ? await predictRefusals(client, bucket, changes) : null;
-  const failures = [
+  const missing = [
     ...(refusal ? [refusal] : []),
     ...(predicted ? [changes.deletions.length > 0 ? `${predicted}. ${DELETES_NOTHING}` : predicted] : []),
     ...(incomplete.length > 0 ? [missingObjectsText(incomplete, "are left out")] : []),
     ...(differing.length > 0 ? [differingText(differing)] : []),
+    ...(areSettingsLeftOut
+      ? [`the bucket's settings are not restored, because records were refused. To set them: ${settings.command}`]
+      : []),
+    ...unrestored(changes, report, isReplacing(options)),
+    ...job.uncovered,
+    ...unreachable,
   ];
-  if (failures.length > 0) throw new CliError(EXIT.failed, failures.join("; "));
+  finish(job, { changes, report, missing, wasEmpty, isRefused: refusal !== null });
+}
+
+interface Finished {
+  readonly changes: Changes;
+  readonly report: Report;
+  readonly missing: readonly string[];
+  readonly wasEmpty: boolean;
+  readonly isRefused: boolean;
+}
+
+/** Prints the outcome. Throws if something is missing. */
+function finish(job: PlannedJob, { changes, report, missing, wasEmpty, isRefused }: Finished): void {
+  const { out, unsure, options } = job;
+  try {
+    // After a refusal, the plan's counts would include the refused records, so only its notes are printed.
+    if (isRefused) out.partial(report, missing, () => noteSideEffects(out, changes, report));
+    printResult(out, changes, report, missing);
+  } finally {
+    if (changes.documents.count > 0 && !isReplacing(options)) out.note(documentsText(changes.documents));
+    if (unsure && (report.settings || unsure.knownBy === "none")) out.note(unsureText(unsure));
+    adviseEarlierTime(job, changes, wasEmpty);
+  }
+}
+
+/** Prints what the changes undo and expose, and throws unless the operator agrees. */
+async function confirmChanges(
+  job: PlannedJob,
+  { changes, members, isReopened }: Compared,
+  named: readonly NamedSets[] | null,
+  isWriting: boolean,
+): Promise<Exposure> {
+  const { options, home } = job;
+  const otherCluster = await checkOtherCluster(job);
+  noteUndone(job, changes, otherCluster !== null);
+  const exposure = {
+    ...(isWriting && (await checkRegions(job, { bucket: options.bucket, home }))),
+    ...checkMemberships(job, members, named),
+  };
+  const isUnintended = otherCluster !== null && options.cluster === undefined && isWriting;
+  await confirmEffects(options, [
+    ...effectsOf(changes),
+    ...(isUnintended ? [`writes records of another cluster into ${otherCluster}`] : []),
+    ...(isReopened ? ["makes the bucket public again"] : []),
+    ...effectsOfExposure(exposure),
+  ]);
+  return exposure;
 }
 
 /** A restore that finds nothing to do has most likely been given a time after the accident. */
@@ -266,36 +324,30 @@ function differingText(keys: readonly string[]): string {
   );
 }
 
-/** Asks for confirmation if the backups are of another cluster. That is intended after `restore --into`, or to fill a test cluster, but
- *  it is also an easy mistake. Resolves with true if the backups are known to be of another cluster. */
-async function confirmOtherCluster({ options, out, client, cluster }: Job, { counts }: Changes): Promise<boolean> {
+/** Returns the name of the live cluster if the backups are known to be of another one. That is intended after `restore --into`, or to
+ *  fill a test cluster, but it is also an easy mistake. */
+async function checkOtherCluster({ out, client, cluster }: Job): Promise<string | null> {
   const response = await client.request("GET", "/cluster/status", { allow: [FORBIDDEN] });
   const { cluster: live } = (await response.json()) as Partial<ResponseOf<"GET /cluster/status">>;
-  if (live?.id === cluster.id) return false;
+  if (live?.id === cluster.id) return null;
   const origin = `these backups are of the cluster ${cluster.name} (id ${cluster.id})`;
   if (!live) {
     out.note(`${origin}; this token may not check whether the node belongs to it`);
-    return false;
+    return null;
   }
   out.note(`${origin}, but the node belongs to another one, ${live.name} (id ${live.id})`);
   out.note(
     "if offline copies list work as lost that these backups have, their users should dismiss it: if sent again, it is applied twice",
   );
-  const isMeant =
-    options.dryRun || options.cluster !== undefined || counts["bring back"] + counts["set back"] + counts.delete === 0;
-  const answer = isMeant ? undefined : await terminal()?.(`Restore them into ${live.name}? Type yes: `);
-  if (answer !== undefined && answer.trim() !== "yes") throw new CliError(EXIT.failed, "Nothing is written");
-  return true;
+  return live.name;
 }
 
-/** Without `--at`, everything that is replaced or deleted was written after the newest backup, so this archive can't bring it back. A
- *  script may intend that, but a user may not know how old that backup is, and is asked to confirm. */
-async function confirmNewestBackup(
-  { options, out }: Job,
+/** Without `--at`, everything that is replaced or deleted was written after the newest backup, so this archive can't bring it back. */
+function noteUndone(
+  { options, out, asOf }: PlannedJob,
   { overwritten, counts }: Changes,
-  asOf: string,
   isOfOtherCluster: boolean,
-): Promise<void> {
+): void {
   const undone = Math.max(overwritten, counts["bring back"] + counts["set back"] + counts.delete);
   if (options.at !== undefined || undone === 0 || (overwritten === 0 && !isReplacing(options))) return;
   out.note(
@@ -304,8 +356,6 @@ async function confirmNewestBackup(
       : `${formatCount(undone)} records were written or deleted after the backup of ${asOf}. This archive doesn't have these writes, and this restore undoes them. ` +
           "To keep those up to a later time, name that time with --at",
   );
-  const answer = options.dryRun ? undefined : await terminal()?.("Undo all these writes? Type yes: ");
-  if (answer !== undefined && answer.trim() !== "yes") throw new CliError(EXIT.failed, "Nothing is written");
 }
 
 /** A time before the first record is most likely a mistake, after which `--exact` would delete all records. */
@@ -340,15 +390,16 @@ async function hasRecords(lines: AsyncIterable<string>, { record }: RestoreOptio
   return false;
 }
 
-/** Lets the node catch up, because it may be missing records that were just restored through another node. */
-async function catchUp({ client, out, options: { bucket } }: Job): Promise<void> {
+/** Lets the node catch up, because it may be missing records that were just restored through another node. Returns what it
+ *  may still be missing. */
+async function catchUp({ client, options: { bucket } }: Job): Promise<string[]> {
   const missing = await catchUpWith(client, bucket, JOIN_MS);
-  if (!missing) return;
+  if (!missing) return [];
   const upstream = (await client.get("/cluster/status")).checks.find(({ name }) => name === "upstream");
   if (upstream?.ok === false) throw new CliError(EXIT.unavailable, `${upstream.detail}. Nothing is written`);
-  out.note(
+  return [
     `${missing.join(", ") || "some nodes"} can't be reached: their last writes aren't considered. If they change a restored counter meanwhile, their earlier changes to it may be counted twice`,
-  );
+  ];
 }
 
 async function compare(
@@ -371,12 +422,14 @@ async function compare(
   const objects: ObjectRecord[] = [];
   const members = new ReturningMembers(named);
   let isFirst = true;
+  let isReopened = false;
   const take = (difference: Difference): void => {
     const object = byKey.get(difference.key);
     if (object && (leftOut?.has(object) || differsOnlyByEncryption(difference))) return;
     if (plan.add(difference) === "keep") return;
     if (difference.was) mustNotExpire?.(difference.key);
     members.add(bucket, difference);
+    isReopened ||= difference.key === BUCKET_KEY && reopensBucket(difference);
     if (object) objects.push(object);
     if (!isPrinted) return;
     if (isFirst) out.row(["key", "now", "then"]);
@@ -393,6 +446,7 @@ async function compare(
     changes: plan,
     objects,
     members,
+    isReopened,
     versioning: changedVersioning(bucketRecord),
     s3Settings: changedSettings(bucketRecord),
   };

@@ -1,9 +1,11 @@
 import { Command, Option } from "commander";
 import { fromOption, openArchive, readingArchive } from "../backup/archive-options.ts";
+import { printOutcome } from "../backup/outcome.ts";
 import { effectiveSettings, withSettings } from "../config/config-sources.ts";
 import { contextOf, withExamples } from "../framework/context.ts";
 import { CliError, EXIT } from "../framework/exit.ts";
 import { refuseRepeats } from "../framework/repeated-options.ts";
+import { YES } from "../output/consent.ts";
 import { formatCount } from "../output/format.ts";
 import { restoreInto } from "./into.ts";
 import { missingObjectsText, namesOf, type OpenRestoring, type RestoreOptions, requestSenderOf } from "./options.ts";
@@ -36,7 +38,7 @@ const OPTIONS: readonly (readonly [string, string])[] = [
   ["--changed", "with --bucket: also set back records that were changed since"],
   ["--exact", "with --bucket: as it was. Records that were changed are set back, later ones are deleted"],
   ["--dry-run", "with --bucket: only print what would change, which may trigger a backup. With --into: only check"],
-  ["--yes", "don't ask before removed members of sets regain their rights, or data leaves a region"],
+  YES,
   ["--offer", "give the live cluster (--node) the changes that only the backups have"],
 ];
 
@@ -109,12 +111,11 @@ async function restoreOffer(open: OpenRestoring, self: Command): Promise<void> {
     ...(lacking.length > 0 ? [missingObjectsText(lacking, "no node that can be reached has either")] : []),
     ...leftOut,
   ];
-  out.result({ ...offered, ...(lacking.length > 0 && { lackingObjects: namesOf(lacking) }) }, () => {
+  printOutcome(out, { ...offered, ...(lacking.length > 0 && { lackingObjects: namesOf(lacking) }) }, losses, () => {
     out.line(
       offered.taken === 0 && losses.length === 0
         ? "the cluster had everything that is in the log of these backups"
         : `the cluster took ${formatCount(offered.taken)} changes that only the backups had`,
     );
   });
-  if (losses.length > 0) throw new CliError(EXIT.failed, losses);
 }

@@ -1,9 +1,13 @@
 import type { Command } from "commander";
+import type { Archive } from "../../cluster/backup/archive/archive.ts";
 import type { BoundedCounter } from "../../cluster/backup/restore/counters.ts";
 import type { RestoredShard } from "../../cluster/backup/restore/directory.ts";
 import type { ClusterPlan } from "../../cluster/backup/restore/homes.ts";
+import type { BackupRestorer } from "../../cluster/backup/restore/restorer.ts";
 import { makeConfig } from "../../runtime/config/config.ts";
+import type { Values } from "../../runtime/config/settings.ts";
 import { openArchive } from "../backup/archive-options.ts";
+import { printOutcome } from "../backup/outcome.ts";
 import { effectiveSettings, lineOf } from "../config/config-sources.ts";
 import { outputOf } from "../framework/context.ts";
 import { saveClientAuth } from "../node/client-auth-file.ts";
@@ -12,15 +16,15 @@ import { bootstrapSecurity } from "../node/credential-files.ts";
 import { mustNameNoCluster } from "../node/join-commands.ts";
 import { formatCount } from "../output/format.ts";
 import { type Output, preview } from "../output/output.ts";
+import { mustKeepTokens } from "./client-auth.ts";
+import { confirmEffects, publicObjectsEffects } from "./effects.ts";
 import type { SetsReport } from "./later-sets.ts";
 import {
   asOfText,
-  failOnLosses,
-  type Losses,
+  lossesOf,
+  missingWrites,
   namesOf,
-  noteMissingWrites,
   noteMoment,
-  noteNewest,
   type OpenRestoring,
   type RestoreOptions,
   timeOf,
@@ -39,100 +43,124 @@ export async function restoreInto(
   const out = outputOf(self);
   const atMs = timeOf(options, Date.now());
   self.setOptionValueWithSource("node.data_dir", options.into, "cli");
-  const initial = effectiveSettings(self, true).values;
-  mustNameNoCluster(initial, "a restore makes a new cluster");
+  const initial = effectiveSettings(self, true);
+  mustNameNoCluster(initial.values, "a restore makes a new cluster");
   const { archive, cluster: from } = await openArchive(self);
-  const restoring = await open(initial);
+  const restoring = await open(initial.values);
   const { later, without } = options;
-  const plan = await restoring.plan(archive, atMs, { region: initial["node.region"], later, without });
-  const isSecured = plan.state.security !== undefined;
-  const effective = effectiveSettings(self, isSecured);
+  const plan = await restoring.plan(archive, atMs, { region: initial.values["node.region"], later, without });
+  if (mustKeepTokens(plan, initial)) self.setOptionValueWithSource("security.clients", "tokens", "cli");
+  const effective = effectiveSettings(self, plan.state.security !== undefined);
   const { values } = effective;
   const dataDir = options.into;
   const name = values["cluster.name"] ?? from.name;
-  // Loaded lazily, so that all other commands start quickly.
-  const { confirmLaterSets } = await import("./later-sets.ts");
-  const sets = await confirmLaterSets(out, { restoring, archive, plans: [plan, ...plan.shards] }, options);
-  if (options.dryRun) return printDryRun(out, plan, dataDir, sets);
-  let losses: Losses;
+  const sets = await confirmPlan(out, { restoring, archive, plan }, options);
+  const writes = missingWrites(atMs, [plan, ...plan.shards]);
+  if (options.dryRun) return printDryRun(out, plan, { dataDir, sets, writes });
   beginRestore(dataDir);
-  try {
-    const authority = isSecured ? await bootstrapSecurity(dataDir, values, name) : null;
-    if (isSecured) saveClientAuth(dataDir, values["security.clients"]);
-    const own = { ...makeOwnCluster(name), salt: plan.salt };
-    const config = makeConfig(effectiveSettings(self).values, own);
-    const { counters, leftOut, waiting, lacking, ...made } = await restoring.directory(plan, config, {
-      withTokens: options.tokens === true,
-      reopens: options.reopen === true,
-    });
-    saveOwnCluster(dataDir, own);
-    endRestore(dataDir);
-    losses = { lacking, waiting };
-    const cluster = { id: own.id, name, from };
-    const { digest, records } = made;
-    const result = {
-      cluster,
-      dataDir,
-      asOf: asOfText(atMs, plan.newestMs),
-      records,
-      digest,
-      counters: counters.length,
-      waiting,
-      // Programs of earlier releases read this list. The configuration is copied, so nothing of it can be refused.
-      refused: [],
-      leftOut,
-      ...sets,
-      ...(plan.unsure && { unsure: plan.unsure.entries }),
-      authority,
-      ...(lacking.length > 0 && { lackingObjects: namesOf(lacking) }),
-      ...homeSummary(plan, made.shards),
-    };
-    out.result(result, () => {
-      out.line(
-        `${dataDir} has ${formatCount(records)} records of ${from.name}, as the new cluster ${name} (${own.id})`,
-      );
-      noteMoment(out, atMs, plan.newestMs);
-      noteNewest(out, atMs, plan.newestMs);
-      noteMissingWrites(out, [plan, ...plan.shards]);
-      noteUncertainConfig(out, plan);
-      noteHomes(out, plan, options, archive.folder);
-      for (const sentence of leftOut) out.note(sentence);
-      if (options.tokens === true) noteRevocations(out, plan);
-      if ([plan, ...plan.shards].some(({ hasChunks }) => hasChunks))
-        out.note("objects that were public at that time are public again: close those that were closed later");
-      noteCounters(out, counters, options.reopen === true);
-      if (authority !== null)
-        out.note(`the new cluster has a new authority: clients need ${authority} (--ca, STARLING_CA)`);
-      if (isSecured && options.tokens !== true)
-        out.note(`clients need new tokens: once the node runs, ${dataDir}/admin-token contains the first one`);
-      if (values["security.clients"] === "open") warnIfOpen(out, plan);
-      out.note(`start its first node with: ${lineOf("node", effective, self)}`);
-    });
-  } catch (error) {
+  const built = await build(restoring, plan, { options, self, values, name }).catch((error: unknown) => {
     undoRestore(dataDir);
     throw error;
-  }
-  failOnLosses(dataDir, losses);
-}
-
-/** A dry run restores no data, so it can report only the plan and the sets. */
-function printDryRun(out: Output, plan: ClusterPlan, dataDir: string, sets: SetsReport): void {
-  const { atMs, newestMs, unsure } = plan;
-  const asOf = asOfText(atMs, newestMs);
-  out.result({ dataDir, dryRun: true, asOf, ...sets, ...(unsure && { unsure: unsure.entries }) }, () => {
-    out.line(`${dataDir} would get the data as of ${asOf}. Nothing is written`);
-    noteNewest(out, atMs, newestMs);
-    noteMissingWrites(out, [plan, ...plan.shards]);
+  });
+  const { id, authority, counters, leftOut, waiting, lacking, digest, records, shards } = built;
+  const result = {
+    cluster: { id, name, from },
+    dataDir,
+    asOf: asOfText(atMs, plan.newestMs),
+    records,
+    digest,
+    counters: counters.length,
+    waiting,
+    // Programs of earlier releases read this list. The configuration is copied, so nothing of it can be refused.
+    refused: [],
+    leftOut,
+    ...sets,
+    ...(plan.unsure && { unsure: plan.unsure.entries }),
+    authority,
+    ...(lacking.length > 0 && { lackingObjects: namesOf(lacking) }),
+    ...homeSummary(plan, shards),
+  };
+  printOutcome(out, result, lossesOf(dataDir, { lacking, waiting, writes }), () => {
+    out.line(`${dataDir} has ${formatCount(records)} records of ${from.name}, as the new cluster ${name} (${id})`);
+    noteMoment(out, atMs, plan.newestMs);
     noteUncertainConfig(out, plan);
+    noteHomes(out, plan, options, archive.folder);
+    for (const sentence of leftOut) out.note(sentence);
+    if (options.tokens === true) noteRevocations(out, plan);
+    noteCounters(out, counters, options.reopen === true);
+    if (authority !== null)
+      out.note(`the new cluster has a new authority: clients need ${authority} (--ca, STARLING_CA)`);
+    if (values["security.clients"] === "tokens" && options.tokens !== true)
+      out.note(`clients need new tokens: once the node runs, ${dataDir}/admin-token contains the first one`);
+    out.note(`start its first node with: ${lineOf("node", effective, self)}`);
   });
 }
 
-/** A backup has no node settings, so only its tokens and issuers show that clients had to authenticate. */
-function warnIfOpen(out: Output, { state }: ClusterPlan): void {
-  if (state.apiTokens.size + state.issuers.size > 0)
-    out.note(
-      "the old cluster had tokens or issuers, but with these settings the new one requires no token: add --security.clients tokens",
-    );
+/** Throws unless the operator agrees to what the new cluster exposes that the old one had closed. */
+async function confirmPlan(
+  out: Output,
+  { plan, ...source }: { readonly restoring: BackupRestorer; readonly archive: Archive; readonly plan: ClusterPlan },
+  options: RestoreOptions,
+): Promise<SetsReport> {
+  // Loaded lazily, so that all other commands start quickly.
+  const { checkLaterSets, effectsOfSets } = await import("./later-sets.ts");
+  const { laterHomes } = await import("../../cluster/backup/restore/configuration.ts");
+  const plans = [plan, ...plan.shards];
+  const sets = await checkLaterSets(out, { ...source, plans });
+  const regions = laterHomes(plan).map((sentence) => `can take records out of their regions (${sentence})`);
+  await confirmEffects(options, [...effectsOfSets(sets), ...publicObjectsEffects(plans), ...regions]);
+  return sets;
+}
+
+interface NewCluster {
+  readonly options: RestoreOptions & { readonly into: string };
+  readonly self: Command;
+  readonly values: Values;
+  readonly name: string;
+}
+
+type Built = Awaited<ReturnType<BackupRestorer["directory"]>> & {
+  readonly id: string;
+  readonly authority: string | null;
+};
+
+/** Fills the data directory, and marks it as finished. */
+async function build(
+  restoring: BackupRestorer,
+  plan: ClusterPlan,
+  { options, self, values, name }: NewCluster,
+): Promise<Built> {
+  const dataDir = options.into;
+  const isSecured = plan.state.security !== undefined;
+  const authority = isSecured ? await bootstrapSecurity(dataDir, values, name) : null;
+  const clients = values["security.clients"];
+  if (clients === "tokens" || (isSecured && clients === "open")) saveClientAuth(dataDir, clients);
+  const own = { ...makeOwnCluster(name), salt: plan.salt };
+  const made = await restoring.directory(plan, makeConfig(effectiveSettings(self).values, own), {
+    withTokens: options.tokens === true,
+    reopens: options.reopen === true,
+  });
+  saveOwnCluster(dataDir, own);
+  endRestore(dataDir);
+  return { ...made, id: own.id, authority };
+}
+
+/** A dry run restores no data, so it can report only the plan and the sets. */
+function printDryRun(
+  out: Output,
+  plan: ClusterPlan,
+  {
+    dataDir,
+    sets,
+    writes,
+  }: { readonly dataDir: string; readonly sets: SetsReport; readonly writes: readonly string[] },
+): void {
+  const { atMs, newestMs, unsure } = plan;
+  const asOf = asOfText(atMs, newestMs);
+  printOutcome(out, { dataDir, dryRun: true, asOf, ...sets, ...(unsure && { unsure: unsure.entries }) }, writes, () => {
+    out.line(`${dataDir} would get the data as of ${asOf}. Nothing is written`);
+    noteUncertainConfig(out, plan);
+  });
 }
 
 function noteRevocations(out: Output, { configuredMs }: ClusterPlan): void {

@@ -9,14 +9,13 @@ import { inTemporaryDirectory } from "../framework/temporary.ts";
 import { type Output, preview } from "../output/output.ts";
 import { differences } from "./export-diff.ts";
 import {
-  mustAgreeToRights,
   type NamedSets,
   noteReturning,
+  RETURNS_RIGHTS,
   type Returning,
   ReturningMembers,
   setsNamedBy,
 } from "./memberships.ts";
-import type { RestoreOptions } from "./options.ts";
 import { pastOf } from "./point-in-time.ts";
 
 // For `restore --into` and `--shards`: compares the sets that the new cluster's roles name with their state in the newest backups.
@@ -36,8 +35,8 @@ export interface SetsReport {
   readonly uncheckedSets?: readonly string[];
 }
 
-/** Prints to standard error which sets grant rights, and which removed members return to them. Throws unless the operator agrees. */
-export async function confirmLaterSets(out: Output, source: Source, options: RestoreOptions): Promise<SetsReport> {
+/** Prints to standard error which sets grant rights, and which removed members return to them. */
+export async function checkLaterSets(out: Output, source: Source): Promise<SetsReport> {
   const [plan] = source.plans;
   if (!plan) return {};
   const { roles } = rightsAfterRestore({ ...plan, withTokens: false, nowMs: Date.now() });
@@ -65,9 +64,12 @@ export async function confirmLaterSets(out: Output, source: Source, options: Res
     );
   }
   noteReturning(out, members, "these memberships had ended by the newest backup, and come back with their rights");
-  if (members.count + unchecked.length > 0) await mustAgreeToRights(options);
   const memberships = { count: members.count, first: members.first };
   return { namedSets, memberships, ...(unchecked.length > 0 && { uncheckedSets: unchecked }) };
+}
+
+export function effectsOfSets({ memberships, uncheckedSets }: SetsReport): string[] {
+  return memberships?.count || uncheckedSets ? [RETURNS_RIGHTS] : [];
 }
 
 async function compareSets(

@@ -1,10 +1,7 @@
 import { setSegmentsOf } from "../../core/metadata/key-patterns.ts";
-import { CliError, EXIT } from "../framework/exit.ts";
 import { formatCount } from "../output/format.ts";
 import { type Output, preview } from "../output/output.ts";
-import { type Prompt, terminal } from "../output/prompt.ts";
 import { type Difference, type ExportLine, hasExpired } from "./export-diff.ts";
-import type { RestoreOptions } from "./options.ts";
 
 // Roles can grant rights through sets in the database, so restoring records can restore rights. A deliberate removal can't be told apart
 // from the accident that the restore should undo. So removed members aren't left out: they are listed, and the operator decides.
@@ -82,15 +79,5 @@ export function noteReturning(out: Pick<Output, "note">, { count, first }: Retur
   if (count > first.length) out.note(`  and ${formatCount(count - first.length)} more`);
 }
 
-/** Throws unless the operator agrees. A script must pass `--yes`, because an unread warning would not keep a removed member out. */
-export async function mustAgreeToRights(
-  { yes = false, dryRun = false }: Pick<RestoreOptions, "yes" | "dryRun">,
-  ask: Prompt | null = terminal(),
-): Promise<void> {
-  if (yes || dryRun) return;
-  if (ask && /^y(?:es)?$/i.test((await ask("Restore these memberships, with their rights? [y/N] ")).trim())) return;
-  throw new CliError(
-    EXIT.failed,
-    "this restore can give rights back to members who were removed from sets (above). To continue, add --yes, and afterwards remove those who must stay out. Nothing is written",
-  );
-}
+/** The effect for `confirmEffects`. */
+export const RETURNS_RIGHTS = "can give rights back to members who were removed from sets (above)";

@@ -61,18 +61,18 @@ export function noteMoment(out: Output, atMs: number, newestMs: number): void {
   out.note(`as of ${asOfText(atMs, newestMs)}${Number.isFinite(atMs) ? "" : ", the time of the newest backup"}`);
 }
 
-/** Warns if there is no backup from that time or later. */
-export function noteNewest(out: Output, atMs: number, newestMs: number): void {
-  if (atMs === Number.POSITIVE_INFINITY || atMs <= newestMs) return;
-  out.note(
-    `the newest backup is from ${new Date(newestMs).toISOString()}, so what was written between then and --at is missing`,
-  );
-}
-
-/** Warns if the backups may be missing writes from before the point in time. Only the disks of the named nodes may have those writes. */
-export function noteMissingWrites(out: Output, plans: readonly Pick<ShardPlan, "unheard">[]): void {
+/** Describes the writes up to the point in time that the backups may be missing. Only the disks of the named nodes may have them. */
+export function missingWrites(atMs: number, plans: readonly Pick<ShardPlan, "unheard" | "newestMs">[]): string[] {
+  const newestMs = Math.min(...plans.map((plan) => plan.newestMs));
   const nodes = nodesSinceText(plans.flatMap(({ unheard }) => unheard));
-  if (nodes !== "") out.note(`the backups may be missing writes of ${nodes}: keep the disks of these nodes`);
+  return [
+    ...(Number.isFinite(atMs) && atMs > newestMs
+      ? [
+          `the newest backup is from ${new Date(newestMs).toISOString()}, so what was written between then and --at is missing`,
+        ]
+      : []),
+    ...(nodes === "" ? [] : [`the backups may be missing writes of ${nodes}: keep the disks of these nodes`]),
+  ];
 }
 
 export function requestSenderOf(client: NodeClient): SendRequest {
@@ -95,18 +95,20 @@ export interface Losses {
   readonly lacking: readonly ObjectRecord[];
   /** Changes that depend on others which no backup has. */
   readonly waiting: number;
+  /** From `missingWrites`. */
+  readonly writes: readonly string[];
 }
 
-/** Ends a restore into a data directory with exit code 1 if data is missing. The directory is finished, and stays. */
-export function failOnLosses(dataDir: string, { lacking, waiting }: Losses): void {
+/** Describes what a restore into a data directory is missing; empty if nothing. The directory is finished, and stays. */
+export function lossesOf(dataDir: string, { lacking, waiting, writes }: Losses): string[] {
   const losses = [
+    ...writes,
     ...(lacking.length > 0
       ? [missingObjectsText(lacking, "can't be downloaded (delete them, or upload them again)")]
       : []),
     ...(waiting > 0 ? [`${formatCount(waiting)} changes are left out: they depend on others that no backup has`] : []),
   ];
-  if (losses.length > 0)
-    throw new CliError(EXIT.failed, [...losses, `all other data is restored, and a node can start on ${dataDir}`]);
+  return losses.length > 0 ? [...losses, `all other data is restored, and a node can start on ${dataDir}`] : [];
 }
 
 function momentIn(at: string, nowMs: number): number {

@@ -5,9 +5,9 @@ import type { Pin } from "../../core/metadata/moves.ts";
 import type { Context } from "../framework/context.ts";
 import { CliError, EXIT } from "../framework/exit.ts";
 import type { NodeClient } from "../framework/http-client.ts";
-import { type ConfirmOptions, confirm } from "../homes/home-confirm.ts";
 import { requestWithRetries } from "./live-cluster.ts";
-import { mustAgreeToRights, type NamedSets, noteReturning, type Returning, setsNamedBy } from "./memberships.ts";
+import { type NamedSets, noteReturning, RETURNS_RIGHTS, type Returning, setsNamedBy } from "./memberships.ts";
+import type { RestoreOptions } from "./options.ts";
 
 // Checks what a restore would expose. `restore --bucket` writes into the bucket as it is now, which may be protected differently than in
 // the backup: it may be stored in other regions, be encrypted, or have sets through which roles grant rights.
@@ -24,6 +24,8 @@ interface Writes {
 /** A list that would be empty is absent. */
 export interface Exposure {
   readonly regionChanges?: readonly string[];
+  /** True if the bucket had a home, and the token may not read where it lives now. */
+  readonly regionsUnknown?: true;
   readonly memberships?: Returning;
   /** True if the token may not read the roles, so that `memberships` may include sets that give no right. */
   readonly rolesUnknown?: true;
@@ -31,22 +33,25 @@ export interface Exposure {
 
 const FORBIDDEN = 403;
 
-/** Prints to standard error what these writes expose. If records leave a region, prompts at a terminal, and throws unless confirmed. */
-export async function confirmExposure(
-  context: Context,
-  { bucket, home }: Writes,
-  { dryRun = false, yes = false }: ConfirmOptions,
-): Promise<Exposure> {
+export function effectsOfExposure({ regionChanges, regionsUnknown, memberships }: Exposure): string[] {
+  return [
+    ...(regionChanges || regionsUnknown ? ["can take records out of their regions (above)"] : []),
+    ...(memberships ? [RETURNS_RIGHTS] : []),
+  ];
+}
+
+/** Prints to standard error which regions these writes leave. */
+export async function checkRegions(context: Context, { bucket, home }: Writes): Promise<Exposure> {
   if (home === null) return {};
   const config = await fetchLiveConfig(context.client);
   if (config === null) {
     const warning = "warning: this token may not read the configuration, so the command can't tell whether";
     const regions = home.regions.map(({ region }) => region).join(", ");
     if (regions) context.out.note(`${warning} the records of bucket ${bucket} will still be stored only in ${regions}`);
-    return {};
+    return regions ? { regionsUnknown: true } : {};
   }
   const regionChanges = regionChangesOfBucket(bucket, home, homeOf(homesIn(config), bucket));
-  await confirm(context, Promise.resolve({ regionChanges }), { yes: yes || dryRun });
+  for (const line of regionChanges) context.out.note(line);
   return regionChanges.length > 0 ? { regionChanges } : {};
 }
 
@@ -57,22 +62,19 @@ export async function fetchLiveSets(client: NodeClient): Promise<readonly NamedS
   return roles ? setsNamedBy(roles) : null;
 }
 
-/** Prints to standard error who regains rights through these writes, and throws unless the operator agrees. If the live roles are unknown,
+/** Prints to standard error who regains rights through these writes. If the live roles are unknown,
  *  the roles in the backups are no substitute: a role may have been added later, or the backups may be of another cluster. */
-export async function confirmMemberships(
+export function checkMemberships(
   { out }: Context,
   { count, first }: Returning,
   named: readonly NamedSets[] | null,
-  options: ConfirmOptions,
-): Promise<Exposure> {
+): Exposure {
   if (count === 0) return {};
   const memberships = { count, first };
   const heading = named
     ? "these memberships come back, and roles give rights by their sets"
     : "this token may not read the roles, so the command can't tell which of these memberships that come back give rights";
   noteReturning(out, memberships, heading);
-  // Scripts of clusters whose roles name no set must keep working, and this token may write these sets anyway.
-  if (named) await mustAgreeToRights(options);
   return { memberships, ...(named === null && { rolesUnknown: true }) };
 }
 
@@ -81,7 +83,7 @@ export async function confirmMemberships(
 export async function isEncryptedNow(
   client: NodeClient,
   bucket: string,
-  { dryRun = false }: ConfirmOptions,
+  { dryRun = false }: Pick<RestoreOptions, "dryRun">,
 ): Promise<boolean> {
   const config = await fetchLiveConfig(client);
   if (config !== null || dryRun) return config !== null && isEncryptedIn(config, bucket);

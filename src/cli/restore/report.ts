@@ -1,6 +1,7 @@
+import { printOutcome } from "../backup/outcome.ts";
 import { formatCount } from "../output/format.ts";
 import type { Output } from "../output/output.ts";
-import type { Changes } from "./plan.ts";
+import type { Changes, KeySample } from "./plan.ts";
 import type { Exposure } from "./protection.ts";
 import { changedSettingsText, type Versioning, versioningText } from "./s3-settings.ts";
 import { type RestoredSettings, settingsText } from "./settings.ts";
@@ -17,7 +18,8 @@ export interface Report extends Exposure {
   readonly s3Settings?: readonly string[];
 }
 
-export function printResult(out: Output, changes: Changes, report: Report): void {
+/** @param missing what the restore was asked to do and didn't. If there is any, this throws */
+export function printResult(out: Output, changes: Changes, report: Report, missing: readonly string[]): void {
   const { counts, kept, documents, counters, holds, liveHolds, expired, expiredHolds, madePrivate, madePublic } =
     changes;
   const { "bring back": gone, "set back": changed, delete: later } = counts;
@@ -37,7 +39,7 @@ export function printResult(out: Output, changes: Changes, report: Report): void
     ...(madePrivate.count > 0 && { madePrivate: madePrivate.count }),
     ...(madePublic.count > 0 && { madePublic: madePublic.count }),
   };
-  out.result(result, () => {
+  printOutcome(out, result, missing, () => {
     const be = dryRun ? "would be" : "are";
     out.line(
       `${formatCount(gone)} records ${be} brought back, ${formatCount(changed)} ${be} set back, ${formatCount(later)} ${be} deleted`,
@@ -46,10 +48,35 @@ export function printResult(out: Output, changes: Changes, report: Report): void
   });
 }
 
+/** Describes the records and settings that should have been restored, and can't be. */
+export function unrestored(
+  { documents, liveHolds }: Changes,
+  { settings, dryRun }: Report,
+  isReplacing: boolean,
+): string[] {
+  return [
+    ...(isReplacing && documents.count > 0 ? [documentsText(documents)] : []),
+    ...(liveHolds.count > 0
+      ? [`these holds stay until they end, because they have taken from counters: ${liveHolds}`]
+      : []),
+    ...(settings && isFailure(settings) ? [settingsText(settings, dryRun)] : []),
+  ];
+}
+
+function isFailure({ outcome }: RestoredSettings): boolean {
+  return outcome === "refused" || outcome === "unsure";
+}
+
+export function documentsText(documents: KeySample): string {
+  return (
+    `${formatCount(documents.count)} documents were changed since, and stay as they are: ${documents}. To get one as it was, delete it ` +
+    "(starling kv del), and restore again with --at. That drops its later edits"
+  );
+}
+
 /** Lists the records that differ from the restored point in time, or that need the operator's attention. */
 export function noteSideEffects(out: Output, changes: Changes, report: Report): void {
-  const { kept, documents, counters, holds, liveHolds, clashes, expired, expiredHolds, madePrivate, madePublic } =
-    changes;
+  const { kept, counters, holds, clashes, expired, expiredHolds, madePrivate, madePublic } = changes;
   const { dryRun, suspects, settings, versioning, s3Settings } = report;
   if (expired.count > 0)
     out.note(
@@ -61,7 +88,7 @@ export function noteSideEffects(out: Output, changes: Changes, report: Report): 
     out.note(
       `these holds of that time have expired since: ${expiredHolds}. A restored counter is still missing what they had taken: give it back with \`starling kv give-back\``,
     );
-  if (settings) out.note(settingsText(settings, dryRun));
+  if (settings && !isFailure(settings)) out.note(settingsText(settings, dryRun));
   if (versioning) out.note(versioningText(versioning));
   if (s3Settings) out.note(changedSettingsText(s3Settings));
   if (madePrivate.count > 0)
@@ -76,11 +103,6 @@ export function noteSideEffects(out: Output, changes: Changes, report: Report): 
     out.note(
       `${formatCount(kept.count)} records were changed since, and stay as they are: ${kept}. --changed sets them back`,
     );
-  if (documents.count > 0)
-    out.note(
-      `${formatCount(documents.count)} documents were changed since, and stay as they are: ${documents}. To get one as it was, delete it ` +
-        "(starling kv del), and restore again with --at. That drops its later edits",
-    );
   if (counters.count > 0)
     out.note(
       `what was taken from these counters with bounds since then can be taken again: ${counters}. They are created again, so nothing can be taken from them while a node is down or unreachable, until that node has learned of this restore. Holds that have taken from them give nothing back: when such a hold ends without being kept, use \`starling kv give-back\``,
@@ -90,8 +112,6 @@ export function noteSideEffects(out: Output, changes: Changes, report: Report): 
     out.note(
       `these records had a conflict, whose values come back with you as their author. The current policy chooses the winner. A value that the policy merges from them comes back as one more sibling. If a conflict was between two types, only the winning type comes back: ${clashes}`,
     );
-  if (liveHolds.count > 0)
-    out.note(`these holds stay until they end, because they have taken from counters: ${liveHolds}`);
   if (suspects.length > 0)
     out.note(
       `the clocks of these nodes were off, so some of their writes may have wrong timestamps: ${suspects.join(", ")}`,

@@ -48,6 +48,11 @@ export function changedSettings(record: Difference | null): string[] {
   return [...new Set([...now.keys(), ...was.keys()])].filter((name) => now.get(name) !== was.get(name)).sort();
 }
 
+/** True if the bucket is gone, and its record has an access list or a policy, which exist only to allow public reading. */
+export function reopensBucket({ now, was }: Difference): boolean {
+  return now === null && was !== null && ["acl", "policy"].some((name) => settingsIn(was.text).has(name));
+}
+
 /** Returns the settings in a bucket record. Each field has its setting in `value`, which is null if the setting was deleted. */
 export function settingsIn(line: string): Map<string, string> {
   const { value } = JSON.parse(line) as { value: Record<string, { value?: unknown } | null> | null };

@@ -9,20 +9,21 @@ import type { ControlState } from "../../core/metadata/state.ts";
 import { renamePathSync } from "../../platform.ts";
 import { makeConfig } from "../../runtime/config/config.ts";
 import { openArchive } from "../backup/archive-options.ts";
+import { printOutcome } from "../backup/outcome.ts";
 import { effectiveSettings } from "../config/config-sources.ts";
 import { outputOf } from "../framework/context.ts";
 import { CliError, EXIT } from "../framework/exit.ts";
 import { removingAfter } from "../framework/temporary.ts";
 import { hasData, readOwnCluster } from "../node/cluster-file.ts";
 import { formatCount } from "../output/format.ts";
+import { confirmEffects, publicObjectsEffects } from "./effects.ts";
 import { noteCounters } from "./into.ts";
 import {
   asOfText,
-  failOnLosses,
+  lossesOf,
+  missingWrites,
   namesOf,
-  noteMissingWrites,
   noteMoment,
-  noteNewest,
   type OpenRestoring,
   type RestoreOptions,
   timeOf,
@@ -59,11 +60,12 @@ export async function restoreShards(
   const wanted = plans.filter(({ shard }) => !existsSync(folderIn(dataDir, shard.name)));
   // Loaded lazily, so that all other commands start quickly.
   const { whyNotNextStep } = await import("../../cluster/backup/restore/next-step.ts");
-  const { confirmLaterSets } = await import("./later-sets.ts");
+  const { checkLaterSets, effectsOfSets } = await import("./later-sets.ts");
   const state = await savedState(restoring, dataDir);
   const why = whyNotNextStep(state, { plans, wanted, isForced: options.force === true });
   if (why !== null) throw refusal(why);
-  const sets = await confirmLaterSets(out, { restoring, archive, plans: wanted }, options);
+  const sets = await checkLaterSets(out, { restoring, archive, plans: wanted });
+  await confirmEffects(options, [...effectsOfSets(sets), ...publicObjectsEffects(wanted)]);
   // Build the shards in a staging directory, because a node must never find an incomplete folder.
   const stagingDir = join(dataDir, "restoring");
   const config = makeConfig({ ...values, "node.data_dir": stagingDir }, own);
@@ -91,11 +93,10 @@ export async function restoreShards(
     ...objects,
     ...sets,
   };
-  out.result(result, () => {
+  const losses = lossesOf(dataDir, { lacking, waiting: sum("waiting"), writes: missingWrites(atMs, wanted) });
+  printOutcome(out, result, losses, () => {
     out.line(`${dataDir} has got ${formatCount(sum("records"))} records in ${formatCount(restored.length)} shards`);
     if (restored.length > 0) noteMoment(out, atMs, newestMs);
-    if (restored.length > 0) noteNewest(out, atMs, newestMs);
-    noteMissingWrites(out, plans);
     if (kept.length > 0)
       out.note(
         `these shards have a folder there already, and stay as they are, as of the restore that made them: ${kept.join(", ")}. Before the node restarts, you can delete these folders in ${join(dataDir, "shards")} and repeat this; later, use --bucket`,
@@ -109,7 +110,6 @@ export async function restoreShards(
       "restart the node: it then holds these shards, and the other holders copy them. Restore them at no other node",
     );
   });
-  failOnLosses(dataDir, { lacking, waiting: sum("waiting") });
 }
 
 /** Waits for a node that has just started. Null if the node has never saved the cluster's state. */

@@ -31,17 +31,26 @@ export interface Outcome {
   readonly refusal: string | null;
 }
 
-/** Applies the changes of `restore --bucket` to the live cluster. Throws a CliError if it stops before it writes the records. */
+/** A failure after which some of the changes may have been applied. */
+export class PartlyWritten extends CliError {}
+
+/** Applies the changes of `restore --bucket` to the live cluster. Throws a CliError if it writes nothing, or PartlyWritten. */
 export async function writeChanges(
   client: NodeClient,
   scope: Scope,
   changes: Changes,
   reason: string,
 ): Promise<Outcome> {
-  const { counts, deletions, lines, counterWrites, additions } = changes;
   // A refused record can be restored later, but a deleted one may be in no backup.
-  const predicted = deletions.length > 0 ? await predictRefusals(client, scope.bucket, changes) : null;
+  const predicted = changes.deletions.length > 0 ? await predictRefusals(client, scope.bucket, changes) : null;
   if (predicted) throw new CliError(EXIT.failed, `${predicted}. ${DELETES_NOTHING}`);
+  return apply(client, scope, changes, reason).catch((error: unknown) => {
+    throw error instanceof CliError ? new PartlyWritten(error.exitCode, error.lines) : error;
+  });
+}
+
+async function apply(client: NodeClient, scope: Scope, changes: Changes, reason: string): Promise<Outcome> {
+  const { counts, deletions, lines, counterWrites, additions } = changes;
   const deletes = deletions.map((key) => JSON.stringify({ action: "delete", bucket: scope.bucket, key }));
   await sendItems(client, deletes, reason, "a record can't be deleted");
   await sendItems(client, additions.lines(), reason, "a version of an object can't be added");

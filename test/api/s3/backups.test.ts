@@ -107,7 +107,9 @@ async function backUpAndRestore(c: SimCluster): Promise<void> {
   const late = pathOf(content("late"));
   const found = async (isDeep: boolean): Promise<string[]> => {
     const digests = async () => (await archive.newest())?.partitions.map(({ digest }) => digest ?? "") ?? [];
-    return (await verifyArchive(archive, isDeep ? digests : null)).findings.map(({ kind, file }) => `${kind} ${file}`);
+    return (await verifyArchive(archive, isDeep ? digests : "sizes")).findings.map(
+      ({ kind, file }) => `${kind} ${file}`,
+    );
   };
   expect(await found(true)).toEqual([]);
   files.set(late, { bytes: content("other"), changedMs: 0 });
@@ -142,7 +144,7 @@ it.each([false, true])("backups fail until an object without bytes is deleted (i
     async (c) => {
       if (hasHome) await setHome(c, "eu", { buckets: ["box"], regions: { eu: 1 }, shards: 1 });
       const eu = new Client(c, "eu");
-      const verified = () => verifyCluster(archiveIn(c, "b"), placesOf(c, "b"), null);
+      const verified = () => verifyCluster(archiveIn(c, "b"), placesOf(c, "b"), "sizes");
       await backUpNow(c, "eu");
       const lost = expect.stringContaining("the bytes of 1 live objects");
       await eu.ask("PUT /box");

@@ -34,7 +34,7 @@ async function race(c: SimCluster): Promise<void> {
   expect(await removeOld(archive.in({ ...archive.target, remove }), DAY_MS, nowMs)).toMatchObject({ files: 1 });
   expect(files.has(archive.pathOfChunk(name))).toBe(false);
   expect(md5(await archive.getChunk(name))).toBe(md5(bytes));
-  expect((await verifyArchive(archive, null)).findings).toEqual([]);
+  expect((await verifyArchive(archive, "sizes")).findings).toEqual([]);
 
   await removeOld(archive, 100 * DAY_MS, nowMs + 8 * DAY_MS);
   expect([...files.keys()].filter((path) => path.includes(name))).toEqual([archive.pathOfChunk(name)]);

@@ -115,10 +115,26 @@ it.each([
   }),
 );
 
+it("after a bit of any one file has changed, the next backups find it, and restore exactly", () =>
+  withScene(KEY, async ({ files, intact, reset, expectExactRestore }, c) => {
+    const reported = new Set<string>();
+    for (const [path, file] of intact) {
+      reset();
+      const bytes = file.bytes.map((byte, at) => (at === file.bytes.length >> 1 ? byte ^ 1 : byte));
+      files.set(path, { ...file, bytes });
+      // These chains have more files than one backup checks.
+      const runs = [await backUpNow(c, "eu"), await backUpNow(c, "eu")];
+      expect(runs, path).toMatchObject([{ state: "done" }, { state: "done" }]);
+      if (JSON.stringify(runs).includes('"damage"')) reported.add(folderOf(path));
+      await expectExactRestore(path);
+    }
+    expect([...reported].sort()).toEqual(FOLDERS);
+  }));
+
 it("a requested full backup needs no earlier file, and verify says that the damage is superseded", () =>
   withScene(null, async ({ files, intact, open, backUp, expectExactRestore }, c) => {
     const findings = async () => (await verifyCluster(open(), placesOf(c, "b"), async () => [])).findings;
-    // The sizes stay the same, so only a deep check notices.
+    // The sizes stay the same, so only the hashes differ.
     for (const [path, file] of intact)
       if (folderOf(path) !== "manifest") files.set(path, { ...file, bytes: file.bytes.map((byte) => byte ^ 1) });
     expect((await findings()).filter(({ isSuperseded }) => !isSuperseded)).not.toEqual([]);

@@ -49,7 +49,7 @@ it("whoever verifies meanwhile misses nothing", async () => {
     yield* target.list(folder);
   };
   const watched = new Archive(archiveEnv(), { ...target, list }, "birds-1", null);
-  expect(await verifyArchive(watched, null)).toMatchObject({ findings: [] });
+  expect(await verifyArchive(watched, "sizes")).toMatchObject({ findings: [] });
   expect(isFirst).toBe(false);
 });
 

@@ -1,6 +1,8 @@
+import { createHash } from "node:crypto";
 import { describe, expect, it } from "vitest";
-import { mayWithdrawRights } from "../../../src/cluster/backup/create/configuration.ts";
+import { mayWithdrawRights, withoutS3Secrets } from "../../../src/cluster/backup/create/configuration.ts";
 import { rightsAfterRestore } from "../../../src/cluster/backup/restore/rights.ts";
+import { changedEntries } from "../../../src/cluster/backup/restore/uncertain-config.ts";
 import type { Issuer } from "../../../src/core/metadata/issuers.ts";
 import type { AccessRole } from "../../../src/core/metadata/schemas.ts";
 import type { ControlState } from "../../../src/core/metadata/state.ts";
@@ -70,6 +72,17 @@ describe("a restore as of an earlier moment", () => {
     expect(issuerAfter({ audiences: ["c"] })).toBeUndefined();
     expect(issuerAfter({ keysUrl: "https://keys.test" })).toBeUndefined();
   });
+});
+
+it("backups have second hashes from level 7 on, and a token survives a restore across that upgrade", () => {
+  const sha256 = (bytes: Uint8Array): Uint8Array => createHash("sha256").update(bytes).digest();
+  const before = withoutS3Secrets({ ...stateWith([], ["one"]), featureLevel: 6 }, sha256);
+  const after = withoutS3Secrets({ ...before, featureLevel: 7 }, sha256);
+  expect([before, after].map(({ apiTokens }) => apiTokens.get("one")?.hash === "a".repeat(64))).toEqual([true, false]);
+  expect(withoutS3Secrets(after, sha256)).toEqual(after);
+  expect(restored(before, after)).toMatchObject({ apiTokens: before.apiTokens, leftOut: [] });
+  expect(changedEntries({ before, after, fromMs: 1, toMs: 2 })).toEqual([]);
+  expect(restored(after, after).leftOut).toEqual([expect.stringContaining("S3 secrets")]);
 });
 
 it("a backup follows at once when a right is withdrawn, and not when one is given or expires", () => {

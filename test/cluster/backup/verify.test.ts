@@ -38,6 +38,22 @@ describe.each([
     expect((await verifyArchive(archive, same)).findings).toEqual([]);
   });
 
+  it("a check of hashes names a file with a flipped bit, also without the key", async () => {
+    const places: Places = new Map();
+    const env = archiveEnv(places);
+    const { folder } = await threeBackups(env, key);
+    const archive = new Archive(env, env.archives.open("memory"), "birds-1", null, folder);
+    const files = places.get("memory") ?? new Map();
+    for (const [name, whole] of [...files]) {
+      const bytes = whole.bytes.slice();
+      bytes[bytes.length >> 1] ^= 1;
+      files.set(name, { ...whole, bytes });
+      expect((await verifyArchive(archive, "hashes")).findings.map(({ file }) => file)).toEqual([name]);
+      files.set(name, whole);
+    }
+    expect((await verifyArchive(archive, "hashes")).findings).toEqual([]);
+  });
+
   it("whichever file is missing: a check names it, without the key, too", async () => {
     const places: Places = new Map();
     const env = archiveEnv(places);
@@ -47,7 +63,7 @@ describe.each([
     const newest = [...files.keys()].filter((name) => name.includes("/manifest/")).at(-1);
     for (const [name, whole] of [...files]) {
       files.delete(name);
-      const { findings, toMs } = await verifyArchive(archive, null);
+      const { findings, toMs } = await verifyArchive(archive, "sizes");
       // No later backup names the newest one: only its time is missing.
       if (name === newest) expect(toMs).toBe(T0 + 900_000);
       else expect(findings.map(({ file }) => file)).toEqual([name]);
@@ -70,9 +86,9 @@ it("data that differs from what the node had is found", async () => {
 
 it("verify names the times that a cut log has lost, and finds no damage in that", async () => {
   const archive = await threeBackups(archiveEnv(), null);
-  expect(await verifyArchive(archive, null)).toMatchObject({ lost: [], findings: [] });
+  expect(await verifyArchive(archive, "sizes")).toMatchObject({ lost: [], findings: [] });
   const anew = { rowsAt: { eu: 20, us: 4 }, from: { eu: 20, us: 4 }, to: { eu: 20, us: 4 } };
   await backUp(archive, T0 + 2_700_000, [anew, anew], (await archive.names()).at(-1) ?? null);
   const lost = [{ fromMs: T0 + 1_800_000, toMs: T0 + 2_700_000 }];
-  expect(await verifyArchive(archive, null)).toMatchObject({ lost, findings: [] });
+  expect(await verifyArchive(archive, "sizes")).toMatchObject({ lost, findings: [] });
 });

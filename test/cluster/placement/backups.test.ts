@@ -106,7 +106,7 @@ describe("the backups of a shard", () => {
         const lacks = /no backup of eu\.0-1 is in the given places/;
         await expect(restoring.plan(archiveIn(c, "us"), NEWEST, { region: "eu" })).rejects.toThrow(lacks);
         await expect(restoring.planBucket(archiveIn(c, "us"), NEWEST, "b")).rejects.toThrow(lacks);
-        const { findings } = await verifyCluster(archiveIn(c, "us"), placesOf(c, "us"), null);
+        const { findings } = await verifyCluster(archiveIn(c, "us"), placesOf(c, "us"), "sizes");
         expect(findings).toMatchObject([{ kind: "missing", detail: expect.stringMatching(lacks) }]);
 
         const both = archiveIn(c, "us", "eu");
@@ -169,7 +169,7 @@ describe("the backups of a shard", () => {
         await backUpNow(c, "eu1");
         const floors = shardsOf(c).flatMap((shard) => heldAt(c, "eu1", shard)?.replica.status().partitions ?? []);
         expect(floors.some(({ floor }) => floor.size > 0)).toBe(true);
-        const { shards } = await verifyCluster(archiveIn(c, "eu"), placesOf(c, "eu"), null);
+        const { shards } = await verifyCluster(archiveIn(c, "eu"), placesOf(c, "eu"), "sizes");
         expect(shards).toMatchObject([{ lost: [] }, { lost: [] }]);
       },
       {

@@ -153,7 +153,7 @@ describe("in an old cluster", () => {
       await expect(restoring.planBucket(damaged, NEWEST, "b")).rejects.toThrow(
         /runs.* is missing, and the backups from/,
       );
-      expect((await verifyArchive(ofShard, null)).findings).toMatchObject([
+      expect((await verifyArchive(ofShard, "sizes")).findings).toMatchObject([
         { kind: "missing", file: ofShard.pathOf(table) },
       ]);
     }));

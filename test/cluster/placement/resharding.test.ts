@@ -248,7 +248,7 @@ describe("a resharding", () => {
         const [lacking, stale] = [lostAfter(-1), lostAfter(pausedMs)];
         const planAt = (place: Target, atMs: number) =>
           restorer.restoring.plan(archiveIn(c, "eu").in(place), atMs, { region: "eu" });
-        const verified = await verifyCluster(archiveIn(c, "eu"), new Map([["/eu", lacking]]), null);
+        const verified = await verifyCluster(archiveIn(c, "eu"), new Map([["/eu", lacking]]), "sizes");
         expect(verified).toMatchObject({ findings: [], shards: [{ shard: "eu.0" }, { shard: "eu_1.0" }] });
         await planAt(lacking, beforeMs);
         const plan = await planAt(lacking, Infinity);
@@ -278,7 +278,7 @@ describe("a resharding", () => {
       { eu: 2 },
       async (c) => {
         const unheard = async (): Promise<unknown> =>
-          (await verifyCluster(archiveIn(c, "eu"), placesOf(c, "eu"), null)).unheard;
+          (await verifyCluster(archiveIn(c, "eu"), placesOf(c, "eu"), "sizes")).unheard;
         await setHome(c, "eu", EU);
         await counters(c, 1);
         await c.stop("eu2");
@@ -317,7 +317,7 @@ describe("a resharding", () => {
         await ended(c);
         const after = await moment();
         const archive = archiveIn(c, "eu");
-        const { shards = [] } = await verifyCluster(archive, placesOf(c, "eu"), null);
+        const { shards = [] } = await verifyCluster(archive, placesOf(c, "eu"), "sizes");
         expect(spansOf(shards).map(({ fromMs, toMs }) => [fromMs < before.atMs, toMs >= after.atMs])).toEqual([
           [true, true],
         ]);

@@ -57,7 +57,7 @@ it("a restore gets the backup that it lacks, or says why it can't: no right, ano
       const archive = archiveIn(c, "eu");
       expect((await restorer.restoring.plan(archive, cutMs)).unheard).toMatchObject([{ node: "us1" }]);
       expect((await restorer.restoring.plan(archive, atMs)).unheard).toEqual([]);
-      expect((await verifyArchive(archive, null)).unheard).toMatchObject([{ node: "us1" }]);
+      expect((await verifyArchive(archive, "sizes")).unheard).toMatchObject([{ node: "us1" }]);
       // The newest backup is late enough now, and lacks that write all the same.
       c.heal();
       await c.converged();

@@ -52,7 +52,7 @@ describe("a restore with homes", () => {
           missingObjects: number === 1 ? 170 : 0,
         });
       }
-      expect(await verifyCluster(archive, placesOf(c, "eu"), null)).toMatchObject({
+      expect(await verifyCluster(archive, placesOf(c, "eu"), "sizes")).toMatchObject({
         findings: [],
         lackingObjects: 2,
         shards: [

@@ -112,7 +112,7 @@ export class Site {
   }
 
   async restoreBucket(bucket: string, at: string): Promise<void> {
-    const args = ["--from", this.backups, "--at", at, "--bucket", bucket];
+    const args = ["--from", this.backups, "--at", at, "--bucket", bucket, "--yes"];
     const { code, stdout, stderr } = await restoreInProcess({ STARLING_NODE: this.node.url }, args);
     this.said += stdout + stderr;
     expect(code, `restore of ${bucket}: ${stdout}${stderr}`).toBe(0);

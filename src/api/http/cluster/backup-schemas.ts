@@ -7,7 +7,7 @@ const time = z.string().openapi({ format: "date-time" });
 const damage = z
   .string()
   .optional()
-  .openapi({ description: "a lost or truncated file of the earlier backups, because of which this is a full backup" });
+  .openapi({ description: "a lost or damaged file of the earlier backups, because of which this is a full backup" });
 
 export const run = z
   .object({

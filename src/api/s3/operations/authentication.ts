@@ -1,5 +1,5 @@
 import { UNAUTHENTICATED } from "../../../security/auth/principal.ts";
-import { s3SecretOf } from "../../../security/auth/s3-secret.ts";
+import { hasSecondHash, s3SecretOf } from "../../../security/auth/s3-secret.ts";
 import type { GatewayParts } from "../../gateway/gateway.ts";
 import type { HttpRequest } from "../../listener/request.ts";
 import { s3Error } from "../wire/errors.ts";
@@ -25,6 +25,11 @@ export function admit(parts: GatewayParts, call: HttpRequest, claim: SignatureCl
     }
     if (plane.state === null)
       throw s3Error("SlowDown", "this node has not received the cluster's tokens yet: try again");
+    if (signer && hasSecondHash(signer.token))
+      throw s3Error(
+        "InvalidAccessKeyId",
+        "this token was restored from an unencrypted backup, which has no S3 secrets: get new keys with `starling token create --s3`",
+      );
     throw s3Error(
       "InvalidAccessKeyId",
       "this access key is not the id of a known token, or the token has expired or is revoked",

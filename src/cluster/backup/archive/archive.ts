@@ -99,6 +99,10 @@ export class Archive {
     return this.#encryption?.name ?? "";
   }
 
+  get hasKey(): boolean {
+    return this.#encryption !== null;
+  }
+
   /** `everywhere`, or the name of a shard. */
   get replica(): string {
     return this.#replica;
@@ -220,10 +224,7 @@ export class Archive {
    *  the file. */
   async get(file: BackupFile): Promise<Uint8Array> {
     const path = this.pathOf(file);
-    const bytes = await this.target.get(path);
-    if (bytes === null) throw new InputError("backup-file-missing", `${path} is missing`);
-    if (toHex(this.#env.sha256(bytes)) !== file.name)
-      throw new InputError("backup-file-damaged", `${path} is damaged: its content doesn't match its name`);
+    const bytes = await this.getStored(file);
     const encryption = this.#encryptionOf(file.kind);
     const opened = encryption ? encryption.open(file.kind, bytes) : isGzip(bytes) ? bytes : undefined;
     if (!opened)
@@ -232,6 +233,16 @@ export class Archive {
         `${path} is ${this.#encryption ? "not encrypted with the key of backup.key_file" : "encrypted: set backup.key_file"}`,
       );
     return decompress(this.#env, path, opened);
+  }
+
+  /** Returns a file as it is stored, which needs no key. Throws InputError `backup-file-missing` or `backup-file-damaged`. */
+  async getStored(file: BackupFile): Promise<Uint8Array> {
+    const path = this.pathOf(file);
+    const bytes = await this.target.get(path);
+    if (bytes === null) throw new InputError("backup-file-missing", `${path} is missing`);
+    if (toHex(this.#env.sha256(bytes)) !== file.name)
+      throw new InputError("backup-file-damaged", `${path} is damaged: its content doesn't match its name`);
+    return bytes;
   }
 
   /** Lists of file names and tables of runs aren't encrypted, because `backup verify` must read them without the key. */

@@ -20,6 +20,8 @@ export interface Manifest {
   /** The name of the manifest that this backup continues; null for a first backup. */
   readonly before: string | null;
   readonly featureLevel: number;
+  /** True if the node refused clients without a token. Absent in backups of earlier releases. */
+  readonly requiresToken?: boolean | undefined;
   /** The version of the backup's configuration. Versions with different `founding` can't be compared. Absent in older backups. */
   readonly configuration?: { readonly founding: string; readonly version: number } | undefined;
   /** The homes in that configuration, each with the number of its first shard. Absent if there are none. */
@@ -120,6 +122,7 @@ const schema = z.object({
   atMs: count,
   before: text.nullable(),
   featureLevel: count,
+  requiresToken: z.boolean().optional(),
   configuration: z.object({ founding: text, version: count }).optional(),
   homes: z
     .array(z.object({ home: text, first: count, shards: count.max(2 ** 12), isVacant: z.boolean().optional() }))

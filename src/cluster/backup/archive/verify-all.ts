@@ -4,7 +4,7 @@ import { missingObjectsText } from "./manifest.ts";
 import { mergeTargets } from "./merged-targets.ts";
 import { type Finding, readAll } from "./read-manifests.ts";
 import { coverageOf, type FoundShard, lackingText } from "./shards.ts";
-import { type DigestsOf, type Verified, verifyArchive } from "./verify.ts";
+import { type Depth, type Verified, verifyArchive } from "./verify.ts";
 
 // Verifies the backups of a whole cluster, over all its shards and targets.
 
@@ -29,7 +29,7 @@ export interface VerifiedCluster extends Verified {
 export async function verifyCluster(
   archive: Archive,
   places: ReadonlyMap<string, Target>,
-  digestsOf: DigestsOf | null,
+  depth: Depth,
 ): Promise<VerifiedCluster> {
   const verifyInAllPlaces = async (of: (root: Archive) => Archive): Promise<Verified> => {
     const parts: Verified[] = [];
@@ -39,7 +39,7 @@ export async function verifyCluster(
         ...(places.size > 1 ? [place] : []),
         ...(placeArchive.folder === archive.folder ? [] : [placeArchive.replica]),
       ];
-      const { findings, ...rest } = await verifyArchive(placeArchive, digestsOf);
+      const { findings, ...rest } = await verifyArchive(placeArchive, depth);
       const labelled = findings.map((finding) => ({ ...finding, detail: [...about, finding.detail].join(": ") }));
       parts.push({ ...rest, findings: labelled });
     }
@@ -76,7 +76,7 @@ export async function verifyCluster(
       ...(lackingObjects && { lackingObjects }),
     });
   }
-  const { backups, files, sizeBytes, findings } = combine(parts);
+  const { backups, files, sizeBytes, findings, uncheckedChunks } = combine(parts);
   const missing = lacking.length === 0 ? [] : [{ kind: "missing", file: null, detail: lackingText(lacking) } as const];
   const lackingObjects = lackingIn([everywhere, ...shards.filter(({ isRemoved }) => !isRemoved)]);
   return {
@@ -84,6 +84,7 @@ export async function verifyCluster(
     ...(lackingObjects > 0 && { lackingObjects }),
     ...(missingObjects > 0 && { missingObjects }),
     ...(unheard.length > 0 && { unheard }),
+    ...(uncheckedChunks && { uncheckedChunks }),
     backups,
     files,
     sizeBytes,
@@ -106,12 +107,14 @@ function combine(parts: readonly Verified[]): Verified {
   const sum = (of: "backups" | "files" | "sizeBytes"): number => parts.reduce((all, part) => all + part[of], 0);
   const times = (of: "fromMs" | "toMs"): number[] => parts.flatMap((part) => part[of] ?? []).sort((a, b) => a - b);
   const lackingObjects = Math.max(0, ...parts.map((part) => part.lackingObjects ?? 0));
+  const uncheckedChunks = parts.reduce((all, part) => all + (part.uncheckedChunks ?? 0), 0);
   // The target with the newest backup has the most current information.
   const [newest] = parts.toSorted((a, b) => (b.toMs ?? 0) - (a.toMs ?? 0));
   return {
     ...(newest?.missingObjects && { missingObjects: newest.missingObjects }),
     ...(newest?.unheard && { unheard: newest.unheard }),
     ...(lackingObjects > 0 && { lackingObjects }),
+    ...(uncheckedChunks > 0 && { uncheckedChunks }),
     backups: sum("backups"),
     files: sum("files"),
     sizeBytes: sum("sizeBytes"),

@@ -28,29 +28,35 @@ export interface Verified {
   readonly lackingObjects?: number;
   /** The live objects among `lackingObjects`. Absent if there are none. */
   readonly missingObjects?: number;
+  /** Encrypted chunks whose hashes could not be checked without the key. Absent if there are none. */
+  readonly uncheckedChunks?: number;
 }
 
 /** Rebuilds the data that a chain describes, and returns the digest of each partition, in hex. */
 export type DigestsOf = (archive: Archive, chain: Chain) => Promise<readonly string[]>;
 
-/** Checks that all files of all backups exist with the right sizes, and that no changes are missing between backups.
- *  @param digestsOf if given, this also reads all files, rebuilds the data of the newest backup, and compares its digests */
-export async function verifyArchive(archive: Archive, digestsOf: DigestsOf | null): Promise<Verified> {
+/** How thoroughly files are checked: by their sizes in a listing, by their hashes, or also by decoding them, rebuilding the
+ *  data of the newest backup with this function, and comparing its digests. */
+export type Depth = "sizes" | "hashes" | DigestsOf;
+
+/** Checks all files of all backups, and that no changes are missing between backups. */
+export async function verifyArchive(archive: Archive, depth: Depth): Promise<Verified> {
   const names = await archive.names();
-  const verified = await verifyOnce(archive, digestsOf);
+  const verified = await verifyOnce(archive, depth);
   if (verified.findings.length === 0) return verified;
   // A node may have removed old backups meanwhile, which would explain missing files. In that case, verify again.
   const left = new Set(await archive.names());
-  return names.every((name) => left.has(name)) ? verified : verifyOnce(archive, digestsOf);
+  return names.every((name) => left.has(name)) ? verified : verifyOnce(archive, depth);
 }
 
-async function verifyOnce(archive: Archive, digestsOf: DigestsOf | null): Promise<Verified> {
+async function verifyOnce(archive: Archive, depth: Depth): Promise<Verified> {
+  const digestsOf = typeof depth === "function" ? depth : null;
   const { manifests: all, damaged } = await readAll(archive);
   const findings = [...damaged, ...missingBackups(archive, all, damaged)];
   const files = new Map(all.flatMap((manifest) => filesOf(manifest).map((file) => [archive.pathOf(file), file])));
   findings.push(...(await wrongSizes(archive, files)));
-  const toRead = new Map([...files].filter(([, { kind }]) => digestsOf !== null || kind === "runs"));
-  findings.push(...(await damagedFiles(archive, toRead, new Set(findings.map(({ file }) => file)))));
+  const toRead = new Map([...files].filter(([, { kind }]) => depth !== "sizes" || kind === "runs"));
+  findings.push(...(await damagedFiles(archive, toRead, new Set(findings.map(({ file }) => file)), depth)));
   const unsound = new Set(findings.map(({ file }) => file));
   const manifests = await archive.withTables(
     all.filter(({ runs }) => !runs?.files.some((file) => unsound.has(archive.pathOf(file)))),
@@ -70,7 +76,9 @@ async function verifyOnce(archive: Archive, digestsOf: DigestsOf | null): Promis
   const sound = [...files].flatMap(([path, backupFile]) =>
     findings.some(({ file }) => file === path) ? [] : [backupFile],
   );
-  const chunks = await verifyChunks(archive, sound, digestsOf !== null);
+  // The name of an encrypted chunk depends on the key, unlike that of a file.
+  const isKeyMissing = depth !== "sizes" && !archive.hasKey && all.some(({ isSealed }) => isSealed);
+  const chunks = await verifyChunks(archive, sound, depth !== "sizes" && !isKeyMissing);
   const newest = manifests.at(-1);
   const [lackingObjects, missingObjects] = [newest?.chunks?.lacking ?? 0, newest ? missingObjectsOf(newest) : 0];
   const unheard = shortfallOf(manifests, Number.POSITIVE_INFINITY)?.without ?? [];
@@ -87,6 +95,7 @@ async function verifyOnce(archive: Archive, digestsOf: DigestsOf | null): Promis
     ),
     ...(lackingObjects > 0 && { lackingObjects }),
     ...(missingObjects > 0 && { missingObjects }),
+    ...(isKeyMissing && chunks.files > 0 && { uncheckedChunks: chunks.files }),
   };
 }
 
@@ -111,7 +120,7 @@ async function supersededIn(
 async function verifyChunks(
   archive: Archive,
   files: readonly BackupFile[],
-  isDeep: boolean,
+  checksHashes: boolean,
 ): Promise<Pick<Verified, "files" | "sizeBytes" | "findings">> {
   const findings: Finding[] = [];
   const missing = await heldBy(archive, files).catch((error: unknown) => {
@@ -132,7 +141,7 @@ async function verifyChunks(
     sizeBytes += spare.sizeBytes;
   }
   for (const file of missing) findings.push({ kind: "missing", file, detail: `${file} is missing` });
-  await mapConcurrently(isDeep ? existing : [], async (path) => {
+  await mapConcurrently(checksHashes ? existing : [], async (path) => {
     await archive
       .getChunk(path.slice(path.lastIndexOf("/") + 1))
       .catch((error) => findings.push(findingOf(error, path)));
@@ -188,11 +197,13 @@ async function damagedFiles(
   archive: Archive,
   files: ReadonlyMap<string, BackupFile>,
   known: ReadonlySet<string | null>,
+  depth: Depth,
 ): Promise<Finding[]> {
   const left = [...files].filter(([path]) => !known.has(path));
   const findings = await mapConcurrently(left, async ([path, file]) => {
     try {
-      DECODERS[file.kind](await archive.get(file));
+      if (depth === "hashes" && file.kind !== "runs") await archive.getStored(file);
+      else DECODERS[file.kind](await archive.get(file));
       return [];
     } catch (error) {
       return [findingOf(error, path)];

@@ -43,7 +43,10 @@ export interface BackupProgress {
 }
 
 /** The fields of a manifest that describe the cluster rather than the data. */
-export type BackupMetadata = Pick<Manifest, "cluster" | "node" | "featureLevel" | "regions" | "bucketKeys">;
+export type BackupMetadata = Pick<
+  Manifest,
+  "cluster" | "node" | "featureLevel" | "requiresToken" | "regions" | "bucketKeys"
+>;
 
 /** The configuration, and what a manifest says about it. */
 export interface NamedControl extends Control, Pick<Manifest, "configuration" | "homes"> {
@@ -58,15 +61,15 @@ export interface BackupOptions {
   readonly env: Pick<Env, "clock" | "timers" | "log" | "memory">;
   /** The newest backup, which this backup continues; null if there is none. */
   readonly before: WithTable<StoredManifest> | null;
-  /** Why this backup must be a full one: `before` builds on a damaged file, or a client has requested it. A requested
-   *  full backup also stores all chunks again, because their bytes may be damaged. */
-  readonly mustBeFull?: "damage" | "request" | undefined;
+  /** Why this backup must be a full one: `before` builds on a damaged file, or on a chunk whose bytes have changed, or a
+   *  client has requested it. In the last two cases all chunks are stored again, because their sizes prove nothing. */
+  readonly mustBeFull?: "damage" | "changed-chunk" | "request" | undefined;
   /** True if the replica is ready, and has no part of an atomic batch. */
   readonly isWhole: () => boolean;
   readonly circumstances: () => BackupMetadata;
   /** Probes the other owners, and reports how much of their writes this node has. */
   readonly owners: () => Promise<Manifest["owners"]>;
-  readonly control: () => NamedControl;
+  readonly control: (isEncrypted: boolean) => NamedControl;
   readonly objects?: ObjectParts;
   readonly progress: BackupProgress;
   /** True once the node stops. */
@@ -122,7 +125,7 @@ class Backup {
   async make(): Promise<StoredManifest> {
     const { archive, env, before, progress, mustBeFull } = this.#options;
     // Comes first, so that a node without a configuration fails before it reads its data.
-    let committed = this.#options.control();
+    let committed = this.#options.control(archive.hasKey);
     let control = await this.#putControl(committed);
     const parts = await this.#begin(await this.#wholeMoment());
     for (const part of parts) if (part.rowsAt) part.from = commonOf(part.from, part.rowsAt);
@@ -131,7 +134,7 @@ class Backup {
     const now = await this.#wholeMoment();
     const atMs = Math.floor(env.clock.wallMs());
     // Storing the rows may take long, and a restore must know where buckets lived at the time of the backup.
-    const later = this.#options.control();
+    const later = this.#options.control(archive.hasKey);
     if (later.mapVersion !== committed.mapVersion) [committed, control] = [later, await this.#putControl(later)];
     for (const part of parts) {
       await this.#addLog(part, present(now[part.id], "all partitions are there"));

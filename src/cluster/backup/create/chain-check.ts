@@ -1,15 +1,18 @@
-import { InputError } from "../../../core/kernel/assert.ts";
+import { InputError, InternalError, present } from "../../../core/kernel/assert.ts";
+import { compareText } from "../../../core/kernel/bytes.ts";
 import { mapConcurrently } from "../../../runtime/async/map-concurrently.ts";
 import type { Archive } from "../archive/archive.ts";
 import { eachLine } from "../archive/chunk-files.ts";
 import type { BackupFile } from "../archive/manifest.ts";
+import { ScrubRound } from "./scrub.ts";
 
 // Checks what an incremental backup would build on: the manifests back to the last rows of each partition, their files,
 // and the chunks that they list. For example, if a lifecycle rule has deleted Monday's rows, no later backup of that
 // week can be restored, so the next backup must be a full one.
 //
-// The check compares listings with the sizes in the manifests. It finds missing and truncated files, but not changed
-// bytes: that takes `backup verify --deep`. Manifests and lists of chunks never change, so each is read only once.
+// The check compares listings with the sizes in the manifests, which finds all missing and truncated files. To find
+// changed bytes, it also checks the hashes of some files and some chunks each time (scrub.ts). Apart from that, manifests
+// and lists of chunks are read only once, because they never change.
 
 /** What the check remembers of a manifest. */
 interface Summary {
@@ -31,6 +34,10 @@ export class ChainCheck {
   #newest: { readonly name: string; readonly lists: readonly BackupFile[] } | null = null;
   /** The ids of the chunks in each list, by the list's name. */
   #chunkIds = new Map<string, Float64Array>();
+  readonly #fileRound = new ScrubRound();
+  readonly #chunkRound = new ScrubRound();
+  /** True if the damage that the last check found is in the bytes of a chunk. */
+  hasChangedChunk = false;
 
   /** Describes the first missing or damaged file; null if there is none.
    *  @param newest the name of the backup that the next backup continues */
@@ -40,6 +47,7 @@ export class ChainCheck {
   }
 
   async #checkOnce(archive: Archive, newest: string): Promise<string | null> {
+    this.hasChangedChunk = false;
     const listing = new Map<string, number>();
     for await (const { name, sizeBytes } of archive.target.list(archive.folder)) listing.set(name, sizeBytes);
     try {
@@ -48,7 +56,8 @@ export class ChainCheck {
       if (this.#newest?.name !== newest) await this.#read(archive, listing, newest, true);
       const lists = this.#newest?.lists ?? [];
       for (const file of lists) mustBeListed(archive, listing, file);
-      await this.#checkChunks(archive, lists);
+      await this.#scrubFiles(archive, lists, seedOf(newest));
+      await this.#checkChunks(archive, lists, seedOf(newest));
       return null;
     } catch (error) {
       if (!(error instanceof InputError)) throw error;
@@ -99,8 +108,25 @@ export class ChainCheck {
     return summary;
   }
 
-  /** Throws InputError unless all chunks in these lists exist, and add up to the size that their list records. */
-  async #checkChunks(archive: Archive, lists: readonly BackupFile[]): Promise<void> {
+  /** Throws InputError unless the next files of the chain match their hashes. */
+  async #scrubFiles(archive: Archive, lists: readonly BackupFile[], seed: number): Promise<void> {
+    const checks = new Map<string, () => Promise<number>>();
+    const add = (file: BackupFile): unknown =>
+      checks.set(file.name, async () => (await archive.getStored(file)).length);
+    for (const [name, { sizeBytes, files }] of [...this.#summaries].sort(([a], [b]) => compareText(a, b))) {
+      checks.set(name, () => archive.manifest(name).then(() => sizeBytes));
+      files.forEach(add);
+    }
+    lists.forEach(add);
+    const all = [...checks.values()];
+    await this.#fileRound.advance(this.#fileRound.upcoming(all.length, seed), (at) =>
+      present(all[at], "it is listed")(),
+    );
+  }
+
+  /** Throws InputError unless all chunks in these lists exist and add up to the size that their list records, and the next
+   *  ones match their hashes. */
+  async #checkChunks(archive: Archive, lists: readonly BackupFile[], seed: number): Promise<void> {
     const held = lists.filter(({ kind }) => kind === "held");
     const read = await mapConcurrently(held, async (list) => ({
       list,
@@ -109,8 +135,14 @@ export class ChainCheck {
     this.#chunkIds = new Map(read.map(({ list, ids }) => [list.name, ids]));
     if (held.length === 0) return;
     const sizes = new Map<number, number>();
-    for await (const { name, sizeBytes } of archive.chunks())
-      sizes.set(idOf(name.slice(name.lastIndexOf("/") + 1)), sizeBytes);
+    const count = read.reduce((sum, { ids }) => sum + ids.length, 0);
+    const positions = this.#chunkRound.upcoming(count, seed);
+    const names = new Map(positions.map((position) => [idAt(read, position), ""]));
+    for await (const { name: path, sizeBytes } of archive.chunks()) {
+      const name = path.slice(path.lastIndexOf("/") + 1);
+      sizes.set(idOf(name), sizeBytes);
+      if (names.has(idOf(name))) names.set(idOf(name), name);
+    }
     for (const { list, ids } of read) {
       const at = ids.findIndex((id) => !sizes.has(id));
       if (at >= 0) throw missing(archive.pathOfChunk((await namesIn(archive, list))[at] ?? ""));
@@ -118,7 +150,28 @@ export class ChainCheck {
       if (sum !== (list.chunkBytes ?? sum))
         throw damaged(`the chunks that ${archive.pathOf(list)} lists have ${sum} bytes instead of ${list.chunkBytes}`);
     }
+    const check = async (at: number): Promise<number> =>
+      (await archive.getChunk(present(names.get(idAt(read, at)), "all chunks are listed"))).length;
+    await this.#chunkRound.advance(positions, check).catch((error: unknown) => {
+      this.hasChangedChunk = error instanceof InputError && error.slug === "backup-file-damaged";
+      throw error;
+    });
   }
+}
+
+/** A manifest's name ends with its checksum. */
+function seedOf(manifest: string): number {
+  return Number.parseInt(manifest.slice(-8), 16);
+}
+
+/** The id at this position of the joined lists. */
+function idAt(lists: readonly { readonly ids: Float64Array }[], position: number): number {
+  let at = position;
+  for (const { ids } of lists) {
+    if (at < ids.length) return present(ids[at], "it is in range");
+    at -= ids.length;
+  }
+  throw new InternalError("a position is beyond the lists of chunks");
 }
 
 /** The first 52 bits of a chunk's name, so that remembering a million chunks takes 8 MB. */

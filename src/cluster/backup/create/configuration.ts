@@ -1,7 +1,10 @@
+import { hasFeature } from "../../../core/kernel/features.ts";
+import type { Sha256 } from "../../../core/kernel/hashing.ts";
 import { versionOfRole } from "../../../core/metadata/access-commands.ts";
 import { encodeState } from "../../../core/metadata/codec.ts";
 import type { ApiToken } from "../../../core/metadata/schemas.ts";
 import type { ControlState } from "../../../core/metadata/state.ts";
+import { withoutS3Secret } from "../../../security/auth/s3-secret.ts";
 
 // The part of the cluster's metadata that goes into a backup.
 
@@ -17,6 +20,19 @@ export function configurationOf(state: ControlState): Uint8Array {
     endedRuns: new Map(),
     keys: new Map(),
   });
+}
+
+/** Each shard's backup encodes the same tokens, which rarely change. */
+const tokensWithoutSecrets = new WeakMap<ControlState["apiTokens"], ControlState["apiTokens"]>();
+
+/** The state for an unencrypted backup. Earlier releases would restore its tokens as unknown ones, so it needs a feature. */
+export function withoutS3Secrets(state: ControlState, sha256: Sha256): ControlState {
+  if (!hasFeature(state, "backupsWithoutSecrets")) return state;
+  const apiTokens =
+    tokensWithoutSecrets.get(state.apiTokens) ??
+    new Map([...state.apiTokens].map(([id, token]) => [id, withoutS3Secret(sha256, token)]));
+  tokensWithoutSecrets.set(state.apiTokens, apiTokens);
+  return { ...state, apiTokens };
 }
 
 /** True if a token that had not expired is gone, or a role or an issuer is gone or has changed. */

@@ -17,7 +17,7 @@ import type { PlaneApi } from "../../control-plane/api.ts";
 import type { Shard } from "../../placement/shard-map.ts";
 import type { OwnerThen } from "../archive/manifest.ts";
 import type { BackupMetadata, NamedControl } from "./backup.ts";
-import { configurationOf } from "./configuration.ts";
+import { configurationOf, withoutS3Secrets } from "./configuration.ts";
 import type { ObjectParts } from "./objects.ts";
 import type { BackupSchedulerOptions } from "./scheduler.ts";
 
@@ -61,7 +61,7 @@ export function optionsOf(parts: ReplicaParts): BackupSchedulerOptions {
     isClockSuspect: () => replica.status().clock.suspect,
     circumstances: () => metadataOf(parts),
     owners: () => probeOwners(parts),
-    control: () => controlOf(parts),
+    control: (isEncrypted) => controlOf(parts, isEncrypted),
   };
 }
 
@@ -131,6 +131,7 @@ function metadataOf({ config, replica, plane }: ReplicaParts): BackupMetadata {
     cluster: { id, name: plane.state?.cluster.name ?? name },
     node: replica.node,
     featureLevel: replica.owners.featureLevel,
+    requiresToken: config.clients === "tokens" || (config.clients !== "open" && Boolean(state?.issuers.size)),
     ...(state && hasRegionOrder(state) && { regions: Object.fromEntries(regionsOf(state)) }),
     bucketKeys: [...(plane.state?.bucketKeys.values() ?? [])].map(({ bucket, fingerprint, wrapped }) => ({
       bucket,
@@ -139,7 +140,7 @@ function metadataOf({ config, replica, plane }: ReplicaParts): BackupMetadata {
   };
 }
 
-function controlOf({ config, plane, bucketKeys }: ReplicaParts): NamedControl {
+function controlOf({ config, env, plane, bucketKeys }: ReplicaParts, isEncrypted: boolean): NamedControl {
   if (plane.state === null)
     throw new Unavailable(
       "no-cluster",
@@ -155,7 +156,7 @@ function controlOf({ config, plane, bucketKeys }: ReplicaParts): NamedControl {
     ...(isVacant(state, home) && { isVacant: true }),
   }));
   return {
-    state: configurationOf(plane.state),
+    state: configurationOf(isEncrypted ? state : withoutS3Secrets(state, env.sha256)),
     salt: toHex(salt),
     bucketKeys: bucketKeys.kept,
     configuration,

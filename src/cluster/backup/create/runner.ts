@@ -148,12 +148,13 @@ export class BackupRunner {
       const previous = newest === undefined ? await this.newestIn(archive, run.to) : newest;
       const damage = await this.check(archive, run.to, previous);
       if (damage !== null) run.damage = damage;
+      const damageKind = this.#chain.hasChangedChunk ? "changed-chunk" : "damage";
       const before = await this.#readPrevious(archive, previous);
       const made = await makeBackup({
         ...this.#options,
         archive,
         before,
-        mustBeFull: run.isFull ? "request" : damage === null ? undefined : "damage",
+        mustBeFull: run.isFull ? "request" : damage === null ? undefined : damageKind,
         progress: run.progress,
         isOver: () => this.#isStopped,
       });

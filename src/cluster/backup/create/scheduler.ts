@@ -193,8 +193,8 @@ export class BackupScheduler {
   /** Checks a requested target, by its name alone. The node writes there with its own permissions, which may exceed the caller's.
    *  It only adds files, in a folder that is named after the cluster's id, and never changes or reveals other files. */
   #checkRequestedTarget(place: string): void {
-    const { clients, client, node } = this.#options.config;
-    if (clients === "open" && !isLoopbackHost(client.bind.host))
+    const { client, node } = this.#options.config;
+    if (!this.#options.circumstances().requiresToken && !isLoopbackHost(client.bind.host))
       throw new InputError(
         "forbidden",
         "this node doesn't require tokens, so a request can't choose where it writes: set backup.to, or security.clients = tokens",

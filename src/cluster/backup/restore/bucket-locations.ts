@@ -127,6 +127,14 @@ export class BucketLocations {
     }
   }
 
+  /** True if some node required tokens at the restore time or later. Null if the backup of that time doesn't say. */
+  get requiresToken(): boolean | null {
+    const earlier = this.#manifests.filter(({ atMs }) => atMs <= this.atMs);
+    const lastOfNodes = new Map(earlier.map((manifest) => [manifest.node, manifest]));
+    const relevant = [...lastOfNodes.values(), ...this.#manifests.slice(earlier.length)];
+    return relevant.some(({ requiresToken }) => requiresToken) || (earlier.at(-1)?.requiresToken ?? null);
+  }
+
   /** Filters out the shards of a vacant generation, which start empty. */
   needed(shards: readonly Shard[]): Shard[] {
     return shards.filter(({ home }) => !isVacant(this.state, home));

@@ -160,7 +160,7 @@ function unfinishedIn({ moves, drops = [], sharding }: ControlState): string[] {
 const NAMED_MAX = 20;
 
 /** Warns about data residency that was set up after the restore time. Restored records are stored where they were at that time. */
-function laterHomes({ state, newest }: Restored): string[] {
+export function laterHomes({ state, newest }: Pick<Restored, "state" | "newest">): string[] {
   const regionsOf = (of: ControlState, bucket: string): string[] | undefined =>
     homeOf(of, bucket)?.regions.map(({ region }) => region);
   const isLooser = (bucket: string): boolean => {

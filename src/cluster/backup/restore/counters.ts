@@ -36,7 +36,7 @@ function countersIn({ bucket, key, row }: RowKey & Pick<ReadResult, "row">): Bou
   if (counters.length === 0) return [];
   const cells = [...withoutHidden(row).cells.values()];
   return counters.flatMap(({ path }) => {
-    const own = cells.filter((cell) => cell.content.kind === "share" && samePath(cell.path, path));
+    const own = cells.filter((cell) => samePath(cell.path, path));
     const shares = own.flatMap(({ content }) => (content.kind === "share" ? [content] : []));
     return isDeleted(shares) ? [] : [{ bucket, key, path, ...bounded.show(own) }];
   });

@@ -30,6 +30,8 @@ export interface ClusterPlan extends ShardPlan {
   readonly without: readonly Shard[];
   /** The plan reflects revoked rights up to this time. `newestMs` may be far earlier: it is set by the shard whose backups end first. */
   readonly configuredMs: number;
+  /** Whether the old cluster refused clients without a token; null if its backups don't say. */
+  readonly requiresToken: boolean | null;
   /** Entries of the configuration that changed between the backups around the moment. The plan has them as they were before. */
   readonly unsure: (Interval & { readonly entries: readonly string[] }) | null;
 }
@@ -59,6 +61,7 @@ export async function planCluster(locations: BucketLocations, choice: Choice): P
     ...(everywhere as ShardPlan),
     newestMs,
     configuredMs: locations.configuredMs,
+    requiresToken: locations.requiresToken,
     shards,
     later,
     without,

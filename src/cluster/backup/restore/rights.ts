@@ -1,7 +1,8 @@
 import { canonicalJson } from "../../../core/metadata/codec.ts";
 import type { Issuer } from "../../../core/metadata/issuers.ts";
-import { type AccessRole, MAX } from "../../../core/metadata/schemas.ts";
+import { type AccessRole, type ApiToken, MAX } from "../../../core/metadata/schemas.ts";
 import { type ControlState, sorted } from "../../../core/metadata/state.ts";
+import { hasSecondHash } from "../../../security/auth/s3-secret.ts";
 
 // Pure: the access rights of a restored cluster. A right is restored only if it existed at the restore time and still exists in the newest
 // backup. An operator may restore because a token has leaked: the token must stay revoked, and the thief's later grants must not return.
@@ -27,13 +28,22 @@ export function rightsAfterRestore(inputs: RightsInputs): Rights & { readonly le
       leftOut.push("the tokens of clients and the issuers are left out: add --tokens to restore them");
     return { roles, apiTokens: new Map(), issuers: new Map(), leftOut };
   }
-  const apiTokens = inBoth(unexpired, newest.apiTokens, (then, now) => (then.hash === now.hash ? then : null));
+  const apiTokens = inBoth(unexpired, newest.apiTokens, (then, now) => (isSameToken(then, now) ? then : null));
   const issuers = inBoth(state.issuers, newest.issuers, commonIssuer);
   leftOut.push(
     ...differences("tokens", unexpired, apiTokens, ({ token, label }) => (label ? `${token} (${label})` : token)),
     ...differences("issuers", state.issuers, issuers, ({ issuer }) => issuer),
   );
+  if ([...apiTokens.values()].some(hasSecondHash))
+    leftOut.push(
+      "the S3 secrets of tokens are left out, because an unencrypted backup has none: give S3 clients new keys with `starling token create --s3`",
+    );
   return { roles, apiTokens, issuers, leftOut };
+}
+
+/** The two backups may be from before and after the upgrade from which backups have second hashes. */
+function isSameToken(then: ApiToken, now: ApiToken): boolean {
+  return hasSecondHash(then) === hasSecondHash(now) ? then.hash === now.hash : then.atMs === now.atMs;
 }
 
 /** @param common returns the earlier entry itself if none of its rights were revoked, and null if all were */

@@ -26,7 +26,9 @@ const NOT_COMPARED: ReadonlySet<string> = new Set(["endedMoves", "endedDrops", "
 
 /** Names the entries that differ, as in `buckets: shop`. */
 export function changedEntries({ before, after }: ConfigInterval): string[] {
-  const differ = (a: unknown, b: unknown): boolean => JSON.stringify(a) !== JSON.stringify(b);
+  // A token never changes, but an upgrade changes the form of its hash in backups.
+  const textOf = (entry: unknown): string => JSON.stringify(entry, (name, value) => (name === "hash" ? null : value));
+  const differ = (a: unknown, b: unknown): boolean => textOf(a) !== textOf(b);
   return RESTORED_FIELDS.filter((field) => !NOT_COMPARED.has(field)).flatMap((field) => {
     const [then, later]: unknown[] = [before[field], after[field]];
     if (!(then instanceof Map && later instanceof Map)) return differ(then, later) ? [field] : [];
