@@ -66,7 +66,7 @@ test("a cluster with homes is backed up under writes, and restored with all reco
   expect(back).toContain("0 10 records are brought back, 0 are set back, 0 are deleted");
   expect(await asked(`${url}/v1/kv/eu-shop/k3`)).toBe(records.get("eu-shop/k3"));
   await asked(`${url}/v1/kv/later/k`, json("PUT", 1));
-  expect(await printed("move", "later", "--to", "us", "--node", url, "--yes")).toMatch(/^0 /);
+  expect(await printed("move", "later", "--to", "us", "--node", url)).toMatch(/^0 /);
   await printed("backup", "now", "--node", url);
 
   for (const region of REGIONS) {

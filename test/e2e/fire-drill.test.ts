@@ -110,7 +110,7 @@ describe("a cluster with backups", () => {
     await pause(5);
     const before = new Date().toISOString();
     await pause(5);
-    await run("eu", "kv", "del", "shop", "--all");
+    await run("eu", "kv", "del", "shop", "--all", "--yes");
     await put("us", "other/price", 2);
     await old.converged();
     await backUp("us");

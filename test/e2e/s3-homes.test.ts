@@ -132,7 +132,7 @@ describe.skipIf(lacking)("objects in homes (skipped without restic, and root for
     for (const bucket of ["eu-born", "moved"]) await put(`${url}/${bucket}`);
     for (const path of paths) await put(`${url}/${path}`, textOf(path));
     expect(filesWith(MARKER, us.dataDir)).toHaveLength(paths.length / 2);
-    await spare.printed(null, "move", "moved", "--to", "eu", "--node", eu.url, "--yes");
+    await spare.printed(null, "move", "moved", "--to", "eu", "--node", eu.url);
     await expect.poll(() => filesWith(MARKER, us.dataDir), PATIENCE).toEqual([]);
     await expectAllAt(url);
 

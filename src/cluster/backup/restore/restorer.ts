@@ -196,7 +196,8 @@ async function describeBucket(node: PrivateNode, bucket: string): Promise<Pick<P
 /** The configuration of a node that serves nobody. */
 export function configFor(dataDir: string, { salt }: Pick<Plan, "salt">): Config {
   const listeners = (["client", "gossip", "peer"] as const).map((name) => [`${name}.bind`, "127.0.0.1:0"] as const);
-  const flags = new Map([["node.data_dir", dataDir] as const, ...listeners]);
+  // Only this process can reach the node, and it has no token, even if the backup has an issuer.
+  const flags = new Map([["node.data_dir", dataDir] as const, ["security.clients", "open"] as const, ...listeners]);
   const own = { id: "restore", salt, name: "restore", role: "founder", seeds: [], label: "" } as const;
   return makeConfig(resolveSettings({ environment: new Map(), flags }).values, own);
 }
