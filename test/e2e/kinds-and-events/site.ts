@@ -43,6 +43,9 @@ export class Site {
     writeFileSync(keyFile, `${ENCRYPTED_BUCKET} ${Buffer.alloc(32, 7).toString("base64")}\n`, { mode: 0o600 });
     const node = await cluster.add(id, [
       ...binds.flatMap(([name, at]) => [`--${name}.bind`, at]),
+      // The rows plant an issuer, and send no token.
+      "--security.clients",
+      "open",
       "--security.key_file",
       keyFile,
       "--backup.to",
