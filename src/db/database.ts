@@ -9,6 +9,7 @@ import { ObjectBodies } from "./objects/object-bodies.ts";
 import { Drops } from "./ranges/drops.ts";
 import { InvalidRecords } from "./ranges/invalid-records.ts";
 import { Ranges } from "./ranges/ranges.ts";
+import { namesUnder } from "./ranges/scan.ts";
 import { Files } from "./records/files.ts";
 import { Locks } from "./records/locks.ts";
 import { Records } from "./records/records.ts";
@@ -38,7 +39,7 @@ export interface Database {
 }
 
 export function openDatabase(deps: DatabaseDeps, chunkerEnv: ChunkerEnv): Database {
-  const router = new Router(openEverywhere(deps));
+  const router: Router = new Router(openEverywhere(deps, (...lookup) => namesUnder(router, ...lookup)));
   serveRowFeeds(router);
   const records = new Records(router);
   const bodies = new ObjectBodies(router, chunkerEnv);

@@ -9,6 +9,7 @@ import { homeOf } from "../core/metadata/homes.ts";
 import type { ControlState } from "../core/metadata/state.ts";
 import { EVERYBODY } from "../security/auth/principal.ts";
 import type { RowKey } from "../storage/store.ts";
+import type { Context } from "./context.ts";
 import type { DatabaseDeps } from "./deps.ts";
 import { RequestMemory } from "./request-budget.ts";
 import { judgeOf } from "./rules/judge.ts";
@@ -35,16 +36,22 @@ export interface LocalShard extends DatabaseDeps {
   /** The same without a cache, for a row that was just written or scanned. */
   readonly writtenViewOf: ViewOf;
   readonly loadDocuments: LoadDocuments;
+  /** Lists keys in all shards of a bucket. It is the only view of other shards, and only access rules use it. */
+  readonly namesUnder: (
+    context: Context,
+    range: { readonly bucket: string; readonly prefix: string },
+    delimiter: string,
+  ) => AsyncIterable<string>;
 }
 
 /** The shard of the data that every node holds. */
-export function openEverywhere(deps: DatabaseDeps): LocalShard {
+export function openEverywhere(deps: DatabaseDeps, namesUnder: LocalShard["namesUnder"]): LocalShard {
   const policies = new Policies(() => deps.plane.state);
   const mustSupportKeys = (): void =>
     requireFeature(deps.plane.state, "idempotencyKeys", "requests with an Idempotency-Key");
   const requestMemory = new RequestMemory(deps.config, sizesOf(deps.env));
   const idempotency = new Idempotency(deps.env.sha256, mustSupportKeys, sizesOf(deps.env));
-  return open({ ...deps, requestMemory }, EVERYWHERE, policies, idempotency);
+  return open({ ...deps, requestMemory, namesUnder }, EVERYWHERE, policies, idempotency);
 }
 
 /** Opens a shard of a home. It shares the node's policies and its idempotency cache. */
@@ -57,7 +64,7 @@ export function openHeld(
 }
 
 function open(
-  deps: DatabaseDeps & Pick<LocalShard, "requestMemory">,
+  deps: DatabaseDeps & Pick<LocalShard, "requestMemory" | "namesUnder">,
   shard: Shard,
   policies: Policies,
   idempotency: Idempotency,

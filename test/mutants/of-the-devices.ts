@@ -24,8 +24,8 @@ export const ofTheDevices: readonly Mutant[] = [
     "if (namesIn(row).includes(name.repeat(2)))",
   ]),
   batch("mark-in-another-batch", atNode(/leaves no mark/), [
-    "const outcomes = await writeAllWithFiles(",
-    "await local.replica.writeAll([this.#writeOfMark([])], true);\n    const outcomes = await writeAllWithFiles(",
+    "const outcomes = await writeAllForClient(",
+    "await local.replica.writeAll([this.#writeOfMark([])], true);\n    const outcomes = await writeAllForClient(",
   ]),
   decisions("drop-on-401", drawn(39), ["status === 401", "status === 0"]),
   inFile("src/client/offline/legacy/sight.ts")("hidden-value-counts-as-seen", QUEUE, [

@@ -1,6 +1,7 @@
 import { z } from "zod";
 import { EVERYWHERE, type Shard } from "../../cluster/placement/shard-map.ts";
 import { MAX_CHARACTER } from "../../core/kernel/max-character.ts";
+import { ProblemError } from "../../core/kernel/problem-error.ts";
 import type { ReplicaApi } from "../../replica/api.ts";
 import type { Page, PartitionSeen } from "../../replica/types/records.ts";
 import { parseBody } from "../../runtime/transport/frames.ts";
@@ -79,6 +80,30 @@ export async function scan(router: Router, context: Context, request: ScanReques
     session: await router.sessions.after(priorSession, seen),
     dependsOnSession: priorSession.length > 0,
   };
+}
+
+/** Folders that `namesUnder` reads at a time. */
+const FOLDERS_IN_PAGE = 100;
+
+/** The keys with a prefix, in order, for lookups that need only the first. With a delimiter, the keys and folders directly below. */
+export async function* namesUnder(
+  router: Router,
+  context: Context,
+  range: KeyPrefix,
+  delimiter: string,
+): AsyncGenerator<string> {
+  const limit = delimiter === "" ? 1 : FOLDERS_IN_PAGE;
+  const request = { ...range, delimiter, limit, withValues: false, isPartial: true };
+  for (let after: string | null | undefined; after !== null; ) {
+    const from: string | undefined = after;
+    const { entries, next, missing } = await readUnmoved(router, () => gather(router, context, request, from));
+    if (missing.length > 0)
+      throw new ProblemError("no-holder", `this request needs a lookup in ${missing.join(", ")}: try again`, {
+        status: 503,
+      });
+    for (const [name] of entries) yield name;
+    after = next;
+  }
 }
 
 async function gather(

@@ -9,8 +9,8 @@ import { sleep } from "../../runtime/async/sleep.ts";
 import type { Principal } from "../../security/auth/principal.ts";
 import { writeLevel } from "../consistency/levels.ts";
 import type { Context } from "../context.ts";
-import { writeAllWithFiles } from "../files/file-writes.ts";
 import type { LocalShard } from "../local-shard.ts";
+import { writeAllForClient } from "../records/client-writes.ts";
 import { NoMemory, type RequestBudget } from "../request-budget.ts";
 import { mustEditDocument } from "../rules/documents.ts";
 import { judgeOf } from "../rules/judge.ts";
@@ -278,7 +278,7 @@ export class ShardImport implements Importer {
         return this.#withIdempotencyKeys(pending, writesOf(pending.record, config.limits, writer, this.#by, judge));
       });
       const writeAll: ReplicaApi["writeAll"] = (requests, isAtomic) =>
-        writeAllWithFiles(this.#local, this.#context, requests, isAtomic, "import");
+        writeAllForClient(this.#local, this.#context, requests, isAtomic, "import");
       results = await (this.#isDryRun ? tryRecords : writeRecords)({ writeAll }, writes);
     } catch (error) {
       if (error instanceof Unavailable && !isLast) return batch;

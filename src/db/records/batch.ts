@@ -14,7 +14,6 @@ import { meetSession, type SessionState, sessionOf } from "../consistency/sessio
 import { meetBound } from "../consistency/staleness.ts";
 import { followSession } from "../consistency/write-order.ts";
 import type { Context } from "../context.ts";
-import { writeAllWithFiles } from "../files/file-writes.ts";
 import { checkBucket, checkKey, checkReason } from "../keys.ts";
 import type { LocalShard } from "../local-shard.ts";
 import { problemOf } from "../problems.ts";
@@ -32,6 +31,7 @@ import type { RecordView } from "../values/record-view.ts";
 import { lifeFrom } from "../values/ttl.ts";
 import { contentFrom, shownView, sizeBytes } from "../values/values.ts";
 import { tokensOfWriter } from "./ack.ts";
+import { writeAllForClient } from "./client-writes.ts";
 import type { EditsOfDevice, NamedEdit } from "./edits/types.ts";
 import { type OfflineTerms, withoutUndone } from "./seen.ts";
 import { guardOf, retryOf, ttlOnlyGuard } from "./write-terms.ts";
@@ -235,7 +235,7 @@ async function writeEach(
       isRequest(request) && local.idempotency.keyOf(context, context.caller.name, request, numbers?.[at] ?? at);
     return idempotencyKey ? { ...request, idempotencyKey } : request;
   });
-  const written = (await writeAllWithFiles(local, context, requests.filter(isRequest))).values();
+  const written = (await writeAllForClient(local, context, requests.filter(isRequest))).values();
   return requests.map((request) => (isRequest(request) ? present(written.next().value, "each has a result") : request));
 }
 
@@ -249,7 +249,7 @@ async function writeTogether(
   for (const [at, request] of parsed.entries()) if (request instanceof Error) throw refusedWhole(items, at, request);
   const requests = parsed.filter(isRequest);
   const keyed = withIdempotencyKeys(requests, local.idempotency.keysOf(context, context.caller.name, requests));
-  const results = await writeAllWithFiles(local, context, keyed, true);
+  const results = await writeAllForClient(local, context, keyed, true);
   const [first] = results;
   if (first instanceof RefusedItem)
     throw refusedWhole(items, parsed.indexOf(present(requests[first.at], "it was one of these")), first.refusal);

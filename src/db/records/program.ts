@@ -11,6 +11,7 @@ import type { Context } from "../context.ts";
 import { withoutFiles } from "../files/file-writes.ts";
 import { checkKey } from "../keys.ts";
 import { type LocalShard, partitionOfKey } from "../local-shard.ts";
+import { refusingSetsInUse, type SetsInUse, setsInUse } from "../rules/set-creation.ts";
 import { mustBeTogether } from "./colocation.ts";
 import { awaitLevel, requestOf, stateOf, type Update, writeOf } from "./update.ts";
 
@@ -61,18 +62,19 @@ export async function runProgram<T>(
   if (!isReadable(local)) await mustBeReadable(local);
   for (let runs = 0; runs < RUNS_MAX; runs++) {
     if (!isPlain(local, context, bucket)) await meetReadLevel(local, context, bucket, keys);
-    const scope: Scope = { local, context, bucket, keys, routedBy, missing: new Set() };
+    const loaded = Array.from(keys, (key) => ({ bucket, key }));
+    const lookup = setsInUse(local, context, loaded);
+    const inUse = lookup && (await lookup);
+    const scope: Scope = { local, context, bucket, keys, routedBy, inUse, missing: new Set() };
     let value: T;
     const runOnce = (rows: ProgramRows): void => {
       value = run(recordsOf(scope, rows));
       if (scope.missing.size > 0) rows.abort(new Error("the program has used keys that were not loaded"));
     };
-    const written = await local.replica
-      .runProgram({ keys: Array.from(keys, (key) => ({ bucket, key })), run: runOnce })
-      .then(
-        (results) => ({ results, value }),
-        (error: unknown) => (scope.missing.size > 0 ? null : Promise.reject(error)),
-      );
+    const written = await local.replica.runProgram({ keys: loaded, run: runOnce }).then(
+      (results) => ({ results, value }),
+      (error: unknown) => (scope.missing.size > 0 ? null : Promise.reject(error)),
+    );
     if (written) {
       const { awaited } = scope;
       return { value: written.value, unmet: awaited && (await awaitLevel(local, awaited, written.results)) };
@@ -92,6 +94,7 @@ interface Scope {
   readonly bucket: string;
   readonly keys: ReadonlySet<string>;
   readonly routedBy: RowKey;
+  readonly inUse: SetsInUse | null;
   /** Keys that the run has used, and that were not loaded. If there are any, the run is discarded. */
   readonly missing: Set<string>;
   /** Set by the first write. */
@@ -128,7 +131,8 @@ function applyUpdate(scope: Scope, rows: ProgramRows, update: Parameters<Program
   const change = update.decide(stateOf(current, local.policies.of(bucket, key), rows.nowMs));
   if (!change || !isLoaded) return;
   scope.awaited ??= writeLevel(local, context, bucket);
-  rows.write(withoutFiles(local, { ...request, ...writeOf(local, current.row, change) }));
+  const write = { ...request, ...writeOf(local, current.row, change) };
+  rows.write(withoutFiles(local, refusingSetsInUse(scope.inUse, write)));
 }
 
 function noteMissing({ local, bucket, keys, routedBy, missing }: Scope, rows: ProgramRows, key: string): void {

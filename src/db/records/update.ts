@@ -11,12 +11,12 @@ import { type WriteLevel, writeLevel } from "../consistency/levels.ts";
 import { isReadable, mustBeReadable } from "../consistency/readiness.ts";
 import { isPlain, meetSession } from "../consistency/session.ts";
 import type { Context } from "../context.ts";
-import { writeAllWithFiles } from "../files/file-writes.ts";
 import type { LocalShard } from "../local-shard.ts";
 import { judgeOf } from "../rules/judge.ts";
 import { wroteOf } from "../shard/write-position.ts";
 import { joinSeen } from "../tokens/tokens.ts";
 import { lifeOf } from "../values/ttl.ts";
+import { writeAllForClient } from "./client-writes.ts";
 import { placeOf } from "./read.ts";
 import { mustBeNoHold } from "./write-terms.ts";
 
@@ -108,7 +108,7 @@ export async function applyUpdates(
     const reads = updates.filter(({ isRead }) => isRead);
     await Promise.all(reads.map(({ key }) => meetSession(local, context, placeOf(local, { bucket, key }))));
   }
-  const results = await writeAllWithFiles(local, context, requests, isAtomic);
+  const results = await writeAllForClient(local, context, requests, isAtomic);
   const first = present(results[0], "there are updates");
   if (isAtomic && first instanceof Error) throw first instanceof RefusedItem ? first.refusal : first;
   const written = results.filter(

@@ -8,9 +8,9 @@ import { isDurableAtOnce } from "../consistency/durability.ts";
 import { mustBeReadable } from "../consistency/readiness.ts";
 import { followSession } from "../consistency/write-order.ts";
 import type { Context } from "../context.ts";
-import { writeWithFiles } from "../files/file-writes.ts";
 import type { LocalShard } from "../local-shard.ts";
 import { ACKS, type Ack, acknowledge, ackOf, outcomeOf, type RenderAck } from "./ack.ts";
+import { writeForClient } from "./client-writes.ts";
 import { writeDerived } from "./derived-write.ts";
 import { mergePatchOps } from "./merge-patch.ts";
 import { withoutUndone } from "./seen.ts";
@@ -70,13 +70,13 @@ async function commit<T>(writing: Writing<T>, ops: readonly Op[]): Promise<T> {
   if (!idempotencyKey) {
     // The fast path, which most writes take: each extra promise adds about 1 % to the cost of a write.
     if (context.span) return commitTraced(writing, request, context.span);
-    const result = await writeWithFiles(local, context, request);
+    const result = await writeForClient(local, context, request);
     const ack = ackFor(writing, result);
     if (isDurableAtOnce(local, terms.awaited, result)) return render(ack);
     return acknowledge(local, terms.awaited, outcomeOf(result, ack), render);
   }
   const outcome = await local.idempotency.once(idempotencyKey, ACKS, async () => {
-    const result = await writeWithFiles(local, context, requestOf(write, effective, terms, idempotencyKey));
+    const result = await writeForClient(local, context, requestOf(write, effective, terms, idempotencyKey));
     return outcomeOf(result, ackFor(writing, result));
   });
   return acknowledge(local, terms.awaited, outcome, render);
@@ -87,7 +87,7 @@ async function commitTraced<T>(writing: Writing<T>, request: ClientWrite, span: 
   const { local, context, render } = writing;
   const { awaited } = writing.terms;
   const committing = span.child("commit");
-  const result = await writeWithFiles(local, context, { ...request, span: committing }).catch(endWithError(committing));
+  const result = await writeForClient(local, context, { ...request, span: committing }).catch(endWithError(committing));
   committing.end();
   const durable = acknowledge(local, awaited, outcomeOf(result, ackFor(writing, result)), (ack, unmet) => ({
     ack,
@@ -155,7 +155,7 @@ async function patchOnce(
       const life = terms.life === undefined ? "kept" : terms.life;
       // A patch of a register writes the whole value, but is an operation on the record, also if it has a TTL.
       const request: ClientWrite = { ...requestOf(key, ops, { ...terms, seen, guard, life }), goesOn: true };
-      return await writeWithFiles(
+      return await writeForClient(
         local,
         context,
         idempotencyKey ? { ...request, idempotencyKey, ...(hasOwnValues && { hasOwnValues }) } : request,

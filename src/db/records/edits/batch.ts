@@ -10,7 +10,6 @@ import { mustBeReadable } from "../../consistency/readiness.ts";
 import { meetSession, sessionOf } from "../../consistency/session.ts";
 import { catchesUp } from "../../consistency/staleness.ts";
 import type { Context } from "../../context.ts";
-import { writeAllWithFiles } from "../../files/file-writes.ts";
 import { checkReason } from "../../keys.ts";
 import type { LocalShard } from "../../local-shard.ts";
 import {
@@ -22,6 +21,7 @@ import {
   tryRequest,
   untilDurable,
 } from "../batch.ts";
+import { writeAllForClient } from "../client-writes.ts";
 import { MARK_TTL_MS, marksOf } from "../device-marks.ts";
 import { meetClaim, notHere } from "../seen.ts";
 import { type ItemState, requestOfItem } from "./item.ts";
@@ -173,7 +173,7 @@ class BatchWriter {
       const { edit, offline: terms = {} } = this.#items[at] as Item;
       return this.#requestOf(at, { ...common, edit, terms, ...(received[at] ?? UNKNOWN) });
     });
-    const outcomes = await writeAllWithFiles(local, context, [...requests, this.#writeOfMark(open)], true);
+    const outcomes = await writeAllForClient(local, context, [...requests, this.#writeOfMark(open)], true);
     const [outcome] = outcomes;
     if (outcome instanceof RefusedItem) {
       const at = open[outcome.at];

@@ -5,7 +5,6 @@ import { durableText } from "../../consistency/durability.ts";
 import { mustBeReadable } from "../../consistency/readiness.ts";
 import { meetSession, sessionOf } from "../../consistency/session.ts";
 import type { Context } from "../../context.ts";
-import { writeAllWithFiles } from "../../files/file-writes.ts";
 import { checkReason } from "../../keys.ts";
 import type { LocalShard } from "../../local-shard.ts";
 import { withIdempotencyKeys } from "../../shard/idempotency.ts";
@@ -20,6 +19,7 @@ import {
   tryRequest,
   untilDurable,
 } from "../batch.ts";
+import { writeAllForClient } from "../client-writes.ts";
 import { marksOf } from "../device-marks.ts";
 import {
   contextOfOwn,
@@ -182,7 +182,7 @@ async function write(
     mark ? [{ ...mark, key: marks }, ...asSent] : asSent,
   );
   const named = withIdempotencyKeys(all, names);
-  const outcomes = await writeAllWithFiles(local, context, named, true);
+  const outcomes = await writeAllForClient(local, context, named, true);
   const [first] = outcomes;
   if (first instanceof RefusedItem) {
     if (mark && first.refusal instanceof HasCounted) return asAlreadyApplied(local, mark, requests.length);
