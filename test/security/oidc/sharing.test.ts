@@ -87,18 +87,20 @@ test("any claim can be an element, as it is, and so can the label of a token", a
     rule("team/{email in members/}/"),
     rule("own/{sub in members/}"),
   ]);
-  const { secret } = await shop.admin("POST", "/v1/tokens", { roles: ["customer"], label: "robot" });
-  expect(await may(secret, "own/red")).toBe(false);
-  await change("red", adding("ada@x.test/%", "robot", "17"));
+  await shop.setRole("robot", "write:shop/job/{sub in robots/}");
+  const { secret } = await shop.admin("POST", "/v1/tokens", { roles: ["robot"], label: "robot" });
+  expect(await may(secret, "job/red")).toBe(false);
+  await change("red", adding("ada@x.test/%", "17"));
+  await shop.admin("POST", "/v1/ops/shop/robots/red", adding("robot"));
   const numbered = issuer.token("17");
-  expect([await may(ada, "team/red/x"), await may(secret, "own/red"), await may(numbered, "own/red")]).toEqual([
+  expect([await may(ada, "team/red/x"), await may(secret, "job/red"), await may(numbered, "own/red")]).toEqual([
     true,
     true,
     true,
   ]);
   expect(await may(ada, "own/red")).toBe(false);
-  await change("red", removing("robot"));
-  expect(await may(secret, "own/red")).toBe(false);
+  await shop.admin("POST", "/v1/ops/shop/robots/red", removing("robot"));
+  expect(await may(secret, "job/red")).toBe(false);
 });
 
 test("only a plain set right under the prefix, in the same bucket, gives a right", async () => {
@@ -200,7 +202,7 @@ describe("roles that name sets", () => {
   ])("keep the persons of two issuers apart: %s and %s", (one, other, said) => {
     const issuers = new Map(["one", "other"].map((issuer) => [issuer, { issuer, roles: [issuer] }]));
     const roles = new Map(Object.entries({ one, other }).map(([role, pattern]) => [role, { grants: [rule(pattern)] }]));
-    const rights = { issuers, roles } as unknown as Rights;
+    const rights = { issuers, roles, apiTokens: new Map() } as unknown as Rights;
     expect(String(newlyShared({ ...rights, roles: new Map() }, rights))).toMatch(said);
   });
 });

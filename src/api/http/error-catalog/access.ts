@@ -141,8 +141,8 @@ export const ACCESS_ERRORS: ErrorSubject = {
         {
           type: "issuers-share-records",
           status: [409],
-          cause: "Users of two issuers with the same `sub` would share records.",
-          remedy: "Add a segment `{iss}` to the role's rule.",
+          cause: "Users of two issuers with the same `sub`, or a user and a token, would share records.",
+          remedy: "Add a segment `{iss}` to the role's rule, or give tokens their own role with other keys.",
         },
         {
           type: "bad-limits",

@@ -21,7 +21,7 @@ import {
   stateOf,
 } from "../handler/control.ts";
 import { apiTokenRequestSchema, loginSchema, renewSchema } from "../handler/schemas.ts";
-import { grantView } from "./roles.ts";
+import { grantView, mustStayApart } from "./roles.ts";
 
 // The handlers of clients' tokens, and of the login to the console.
 
@@ -98,6 +98,8 @@ async function agreeOnToken(
   ttlMs: number,
 ): Promise<{ readonly [name: string]: View }> {
   const { token, label, roles } = created;
+  const state = stateOf(api);
+  mustStayApart(state, { apiTokens: new Map<string, Named>(state.apiTokens).set(token, { label, roles }) });
   for (const role of roles) await ensureBuiltInRole(api, call, role);
   const expiresAtMs = Math.floor(api.env.clock.wallMs()) + ttlMs;
   const version = await commitChange(api, call, { kind: "api-token-create", ...created, expiresAtMs });

@@ -157,7 +157,7 @@ export function accessRoutes(api: Api): Route[] {
       right: "admin",
       response: "config.apiTokenMade",
       body: { [JSON_BODY]: apiTokenRequestSchema },
-      answers: CREATED,
+      answers: { ...CREATED, 409: "`issuers-share-records`" },
     },
     {
       ...change(
@@ -261,7 +261,10 @@ function roleRoutes(api: Api): Route[] {
       response: "config.roleSet",
       query: ["timeoutMs", "dryRun"],
       body: { [JSON_BODY]: roleRequestSchema },
-      answers: { ...sets.answers, 409: "`cases-failed`, with the verdicts that `failed`; `built-in-role`" },
+      answers: {
+        ...sets.answers,
+        409: "`cases-failed`, with the verdicts that `failed`; `built-in-role`, `issuers-share-records`, `level-not-final`",
+      },
     },
     {
       ...change("delete", role, "Removes a role. No token may have it", (call, id) => deleteRole(api, call, id)),
