@@ -127,7 +127,10 @@ test("commands name a follower that is away, and one that was removed meanwhile 
   const { secret } = JSON.parse(
     await textOf(`${eu.url}/v1/tokens`, json("POST", { label: "till", roles: ["reader"] })),
   );
-  expect(await cluster.printed(eu, "token", "revoke", secret.split(".")[0])).toContain("except perhaps at shop");
+  expect(await cluster.starling(eu, "token", "revoke", secret.split(".")[0])).toMatchObject({
+    code: 1,
+    stderr: expect.stringContaining("shop is unreachable, and may accept the token"),
+  });
   expect((await cluster.starling(eu, "bucket", "drop", "large", "--confirm", "large")).stderr).toContain(
     "shop may be cut off",
   );

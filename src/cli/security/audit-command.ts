@@ -46,8 +46,9 @@ function listCommand(): Command {
         ...filters,
       });
       const text = await (await client.request("GET", `/v1/audit?${query}`)).text();
-      const events = text.split("\n").flatMap((line) => readLine(sha256, line) ?? []);
-      out.result(events, () =>
+      const lines = linesIn(text);
+      const events = lines.flatMap((line) => readLine(sha256, line) ?? []);
+      const print = (): void =>
         out.table(
           ["time", "what", "who", "from", "request", ""],
           events.map((event) => [
@@ -58,8 +59,11 @@ function listCommand(): Command {
             textOf(event.request),
             restOf(event),
           ]),
-        ),
-      );
+        );
+      const damaged = lines.length - events.length;
+      if (damaged > 0)
+        out.partial({ events }, [`damaged lines are left out (${damaged}): run \`starling audit verify\``], print);
+      out.result(events, print);
     });
   return withExamples(
     command,
@@ -85,6 +89,8 @@ interface Witnessed {
   readonly lines: Map<number, string>;
   /** The nodes that had confirmed the length of the log. */
   readonly by: string[];
+  /** A sentence for each node that could not be asked. */
+  readonly missing: string[];
 }
 
 function verifyCommand(): Command {
@@ -101,12 +107,14 @@ function verifyCommand(): Command {
       const node = files ? nodeOf(files) : (await context.client.get("/cluster/status")).node;
       // Query the witnesses first: the log keeps growing, and must include every line that they report.
       const witnessed =
-        files && !isNodeNamed ? { lines: new Map(), by: [] } : await collectWitnessed(context.client, node);
+        files && !isNodeNamed
+          ? { lines: new Map(), by: [], missing: [] }
+          : await collectWitnessed(context.client, node);
       const log = files ?? (await fetchLog(context));
       const isFile = path !== undefined && statSync(path).isFile();
       const verifier = new Verifier(sha256, witnessed.lines);
       for (const { file, lines } of log) for (const [i, text] of lines.entries()) verifier.take(file, i + 1, text);
-      show(context, verifier, witnessed.by, verifier.end(!isFile));
+      show(context, verifier, witnessed, verifier.end(!isFile));
     });
   return withExamples(
     command,
@@ -153,7 +161,7 @@ function nodeOf(log: readonly LogFile[]): string {
 
 /** Collects what the other nodes know about the log of `subject`. Each node records the log heads that its peers report. */
 async function collectWitnessed(client: NodeClient, subject: string): Promise<Witnessed> {
-  const witnessed: Witnessed = { lines: new Map(), by: [] };
+  const witnessed: Witnessed = { lines: new Map(), by: [], missing: [] };
   const { nodes } = await client.get("/cluster/nodes");
   const { protocol } = new URL(client.url);
   for (const { id, addresses } of nodes) {
@@ -162,7 +170,8 @@ async function collectWitnessed(client: NodeClient, subject: string): Promise<Wi
       await queryWitness(client.at(`${protocol}//${addresses.client}`), subject, witnessed);
       witnessed.by.push(id);
     } catch (error) {
-      if (!(error instanceof CliError)) throw error; // this witness is unreachable, but the others may be enough
+      if (!(error instanceof CliError)) throw error;
+      witnessed.missing.push(`the log was not compared with what ${id} knows about it: ${error.message}`);
     }
   }
   return witnessed;
@@ -182,19 +191,20 @@ async function queryWitness(witness: NodeClient, subject: string, { lines }: Wit
 function show(
   { out }: Context,
   { lines, head }: Verifier,
-  witnesses: readonly string[],
+  { by: witnesses, missing }: Witnessed,
   findings: readonly Finding[],
 ): void {
-  out.result({ lines, head, witnesses, findings }, () => {
+  const result = { lines, head, witnesses, findings };
+  const print = (): void => {
     for (const { file, row, kind, detail } of findings)
       out.row([out.color.red(kind), row === null ? file : `${file}:${row}`, detail]);
     if (findings.length === 0) out.line(`${lines} lines: each one matches the line before it`);
-    out.note(
-      witnesses.length === 0
-        ? "no other node was asked, so lines may be missing at the end: use --node to ask one"
-        : `compared with what ${witnesses.join(", ")} knew about this log`,
-    );
-  });
+    if (witnesses.length > 0) out.note(`compared with what ${witnesses.join(", ")} knew about this log`);
+    else if (missing.length === 0)
+      out.note("no other node was asked, so lines may be missing at the end: use --node to ask one");
+  };
+  if (missing.length > 0 && findings.length === 0) out.partial(result, missing, print);
+  out.result({ ...result, ...(missing.length > 0 && { incomplete: missing }) }, print);
   if (findings.length > 0)
     throw new CliError(
       EXIT.failed,

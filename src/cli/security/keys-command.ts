@@ -2,7 +2,6 @@ import { randomBytes } from "node:crypto";
 import { Command } from "commander";
 import type { ResponseOf } from "../../api/http/response-types.ts";
 import { type Context, contextOf, withExamples } from "../framework/context.ts";
-import { CliError, EXIT } from "../framework/exit.ts";
 
 type KeysResponse = ResponseOf<"GET /cluster/gossip/keys">;
 
@@ -55,19 +54,22 @@ function changeCommand(operation: "install" | "use" | "remove", description: str
 
 function show({ out }: Context, response: KeysResponse): void {
   const { complete, members, answered, silent, refused, keys, key } = response;
-  out.result(response, () => {
+  const print = (): void => {
     if (keys.length > 0)
       out.table(
         ["key", "members", "encrypt with it"],
         keys.map((row) => [row.key, `${row.members} of ${members}`, row.using]),
       );
     else if (key !== undefined) out.line(`key ${key}: done by ${answered - refused.length} of ${members} members`);
-    for (const { node, reason } of refused) out.note(`${node} refused: ${reason}`);
-    if (silent.length > 0) out.note(`no response in time from ${silent.join(", ")}`);
-  });
-  if (!complete)
-    throw new CliError(
-      EXIT.failed,
-      "not all members have made this change (above): repeat the command when they are reachable. It is safe to repeat",
-    );
+  };
+  if (!complete) {
+    const what = key === undefined ? "listed their keys" : "made this change";
+    const missing = [
+      ...refused.map(({ node, reason }) => `${node} refused: ${reason}`),
+      ...(silent.length > 0 ? [`no response in time from ${silent.join(", ")}`] : []),
+      `not all members have ${what}: repeat the command when they are reachable. It is safe to repeat`,
+    ];
+    out.partial(response, missing, print);
+  }
+  out.result(response, print);
 }

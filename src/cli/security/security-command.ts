@@ -34,10 +34,16 @@ function statusCommand(): Command {
       const response = await (defaultKey ? client.get(PATH).catch(asRefusal) : client.get(PATH));
       if (response instanceof CliError) out.note(response.message);
       const certificates = response instanceof CliError ? null : response;
-      out.result({ ...certificates, ...(defaultKey && { defaultKey }) }, () => {
+      const result = { ...certificates, ...(defaultKey && { defaultKey }) };
+      const print = (): void => {
         if (certificates) showCertificates(context, certificates);
         if (!(configuration instanceof CliError)) showDefaultKey(context, defaultKey);
-      });
+      };
+      if (configuration instanceof CliError) {
+        const missing = `can't tell whether new buckets are encrypted: ${configuration.message}`;
+        out.partial(result, [missing], print, EXIT.refused);
+      }
+      out.result(result, print);
     });
   return withExamples(command, ["when certificates expire", "security status"]);
 }

@@ -164,14 +164,6 @@ async function clientTokens(client: NodeClient): Promise<readonly ClientTokenVie
   return tokens;
 }
 
-function revokedText(token: string, unreached: readonly string[]): string {
-  const later =
-    unreached.length === 0
-      ? ""
-      : `, except perhaps at ${unreached.join(", ")}: a node that is cut off accepts it until it is back`;
-  return `${token} is revoked. Each node refuses it once the change arrives there. That can take a few seconds${later}`;
-}
-
 function revokeCommand(): Command {
   const command = new Command("revoke")
     .description("make a token invalid; nodes that joined with it stay members")
@@ -184,10 +176,14 @@ function revokeCommand(): Command {
       // Look up the unreachable nodes before the revocation, because the token may be the caller's own.
       const unreached = response.status === 404 ? await unreachedNodes({ out, client }) : [];
       if (response.status === 404) await client.send("DELETE", `/v1/tokens/${id}`);
-      out.result({ token, revoked: true, ...(unreached.length > 0 && { unreached }) }, () =>
-        // Each join goes through Raft, but a node checks client tokens against its local copy of the state, which may lag.
-        out.line(response.status === 404 ? revokedText(token, unreached) : `${token} lets nobody in any more`),
-      );
+      // Each join goes through Raft, but a node checks client tokens against its local copy of the state, which may lag.
+      const text =
+        response.status === 404
+          ? `${token} is revoked. Each node refuses it once the change arrives there. That can take a few seconds`
+          : `${token} lets nobody in any more`;
+      const missing = unreached.map((node) => `${node} is unreachable, and may accept the token until it is back`);
+      if (missing.length > 0) out.partial({ token, revoked: true, unreached }, missing, () => out.line(text));
+      out.result({ token, revoked: true }, () => out.line(text));
     });
   return withExamples(command, ["by its id", "token revoke 1f0c6a5be2d94b07"]);
 }
