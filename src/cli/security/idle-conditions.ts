@@ -1,7 +1,8 @@
+import { coversBucketsOf } from "../../core/metadata/bucket-rights.ts";
 import { grantText, type WrittenGrant } from "../../security/auth/grant-text.ts";
 import { type KeysSchema, rulesOut } from "../framework/schema-fields.ts";
 
-// Warns about field conditions in a role's rights that have no effect. A condition on a misspelt field guards nothing, and since records
+// Finds field conditions in a role's rights that have no effect. A condition on a misspelt field guards nothing, and since records
 // may have any field, only the form of the name or a schema can reveal the mistake. A condition also guards nothing if another right of
 // the role allows the same write without it, because rights add up.
 
@@ -55,8 +56,9 @@ function verbsGuarding(grant: WrittenGrant, field: string): readonly string[] {
   return conditions.flatMap(({ is }) => (grant.verb === "write" && is === "unchanged" ? ["update"] : verbsOf(grant)));
 }
 
-function coversKeys({ bucketPrefix, keyPattern }: WrittenGrant, grant: WrittenGrant): boolean {
-  if (keyPattern === undefined) return grant.bucketPrefix.startsWith(bucketPrefix);
+function coversKeys(wide: WrittenGrant, grant: WrittenGrant): boolean {
+  const { bucketPrefix, keyPattern } = wide;
+  if (keyPattern === undefined) return coversBucketsOf(wide, grant);
   const isPrefix = keyPattern === "" || keyPattern.endsWith("/");
   const pattern = grant.keyPattern ?? "";
   return bucketPrefix === grant.bucketPrefix && (isPrefix ? pattern.startsWith(keyPattern) : pattern === keyPattern);

@@ -53,6 +53,7 @@ interface SetOptions {
   readonly reason?: string;
   readonly dryRun?: boolean;
   readonly expect?: string;
+  readonly asWritten?: boolean;
 }
 
 function withSetOptions(command: Command): Command {
@@ -61,6 +62,7 @@ function withSetOptions(command: Command): Command {
       "--expect <file>",
       "refuse the change unless these test cases pass; a line is `ada write shop/cart/bob/x deny`",
     )
+    .option("--as-written", "accept new rights that look like mistakes, such as a * in a key pattern")
     .option("--dry-run", "only print what would change")
     .option("--reason <text>", "the reason for the change, which is stored with it");
 }
@@ -71,7 +73,7 @@ function setCommand(): Command {
     .argument("<role>", "its name")
     .argument(
       "<rights...>",
-      "read, write, resolve, policy, operate or admin; `write:shop` applies only to buckets whose names begin with shop, `write:shop/cart/{sub}/` to the caller's own keys in bucket shop; on keys also create, update and delete, and conditions on fields as in `update(author=unchanged):shop/review/`",
+      "read, write, resolve, policy, operate or admin; `write:shop` applies only to the bucket shop, `write:shop*` to all buckets whose names begin with shop, `write:shop/cart/{sub}/` to the caller's own keys in bucket shop; on keys also create, update and delete, and conditions on fields as in `update(author=unchanged):shop/review/`",
     )
     .option("--if-version <version>", "only if the role still has this version (0: the role doesn't exist)")
     .action((role: string, rights: readonly string[], options: SetOptions, self: Command) =>
@@ -79,7 +81,8 @@ function setCommand(): Command {
     );
   return withExamples(
     command,
-    ["read everything, write to shop and shop-eu", "role set till read write:shop"],
+    ["read everything, write to the bucket shop", "role set till read write:shop"],
+    ["write to shop, shop-eu and shoppers", "role set till 'write:shop*'"],
     ["each user has a cart", "role set customer read:shop/product/ 'write:shop/cart/{sub}/'"],
     [
       "users can write reviews only in their own name",
@@ -97,6 +100,7 @@ async function setRole(
 ): Promise<void> {
   const { ifVersion, reason, dryRun, expect } = options;
   const cases = expect === undefined ? undefined : readCases(expect);
+  if (!options.asWritten) await refuseLikelyMistakes(client, role, grants);
   // The PUT checks the cases too, but only a trial reports why they fail.
   if (cases) await requireCasesPass({ out, client }, role, { grants, cases });
   const headers = {
@@ -105,8 +109,6 @@ async function setRole(
   };
   const path = `${pathOf(role)}${dryRun ? "?dryRun" : ""}` as const;
   const response = await client.json("PUT", path, { grants, cases }, { headers });
-  const idle = await idleConditions((bucket, start) => schemaOfKeys(client, bucket, start), grants);
-  for (const warning of [...grants.flatMap(rightWarnings), ...idle]) out.note(warning);
   if (!dryRun && response.removed?.length)
     out.note(`these rights replace the earlier ones, so ${role} has lost ${response.removed.join(", ")}`);
   out.result(response, () => {
@@ -115,6 +117,21 @@ async function setRole(
     const list = (rights: readonly string[] = []): string => rights.join(", ") || "nothing";
     out.line(`${role} would gain ${list(response.added)} and lose ${list(response.removed)}; it stays as it is`);
   });
+}
+
+/** Refuses rights that probably give or protect something else than their author means, unless the role has that flaw already. */
+async function refuseLikelyMistakes(client: Context["client"], role: string, grants: readonly Grant[]): Promise<void> {
+  const mistakesIn = async (rights: readonly Grant[]): Promise<string[]> => [
+    ...rights.flatMap(rightWarnings),
+    ...(await idleConditions((bucket, start) => schemaOfKeys(client, bucket, start), rights)),
+  ];
+  const found = await mistakesIn(grants);
+  if (found.length === 0) return;
+  const { roles } = await client.get("/v1/roles");
+  const known = await mistakesIn(roles.find((row) => row.role === role)?.grants ?? []);
+  const added = found.filter((mistake) => !known.includes(mistake));
+  if (added.length > 0)
+    throw new CliError(EXIT.usage, [...added, "nothing was changed: correct the rights, or add --as-written"]);
 }
 
 interface Trial {

@@ -16,9 +16,9 @@ export function checkRights(roles: Readonly<Record<string, readonly string[]>>, 
 }
 
 function problemOf(right: string, buckets: Prefixes): string | undefined {
-  const { bucketPrefix: bucket, keyPattern: pattern, fields: conditions = [] } = grantOf(right);
+  const { bucketPrefix: bucket, exact, keyPattern: pattern, fields: conditions = [] } = grantOf(right);
   const noBucket = `no bucket ${bucket} is declared: correct the name, or add it under buckets`;
-  // Without a pattern, a right covers all buckets whose names begin so.
+  if (exact) return buckets.has(bucket) ? undefined : noBucket;
   if (pattern === undefined)
     return bucket === "" || [...buckets.keys()].some((name) => name.startsWith(bucket)) ? undefined : noBucket;
   const prefixes = buckets.get(bucket);

@@ -1,6 +1,7 @@
 import { assert } from "../kernel/assert.ts";
 import { hasFeature } from "../kernel/features.ts";
 import { ACCESS_COMMANDS, versionOfRole } from "./access-commands.ts";
+import { exactRightRefusal } from "./bucket-rights.ts";
 import type { Command, CommandOf, Kind } from "./commands.ts";
 import { dropBucket, endDrop } from "./drop-commands.ts";
 import { addFollower, removeFollower } from "./follower-commands.ts";
@@ -121,8 +122,7 @@ function execute({ state, recent }: Control, index: number, command: Command): C
         "already-founded",
         `this is cluster ${state.cluster.name}: a node with data can't bootstrap another cluster`,
       );
-    if (command.level > state.featureLevel)
-      refuse("level-not-final", `this needs feature level ${command.level}: run \`starling upgrade finalize\` first`);
+    if (command.level > state.featureLevel) refuse("level-not-final", levelRefusal(command));
     mustBeVersion(state, command);
     const handler = HANDLERS[command.kind] as Handler<Kind>;
     const next = handler(state, command as CommandOf<Kind>, index);
@@ -131,6 +131,11 @@ function execute({ state, recent }: Control, index: number, command: Command): C
     if (error instanceof Refusal) return error;
     throw error;
   }
+}
+
+function levelRefusal(command: Command): string {
+  const ofRight = command.kind === "set-role" ? exactRightRefusal(command.grants ?? []) : null;
+  return ofRight ?? `this needs feature level ${command.level}: run \`starling upgrade finalize\` first`;
 }
 
 function applyFirstCommand(command: Command, index: number): ControlState {

@@ -310,6 +310,7 @@ export function levelNeeded(command: {
   if (command.fewerCopies) features.push("shrinking");
   if (command.steps?.some(({ cause }) => isPlacing(cause))) features.push("shardPlacing");
   if (grants?.some((grant) => "keyPattern" in grant)) features.push("keyRules");
+  if (grants?.some((grant) => "exact" in grant)) features.push("exactBuckets");
   if (grants?.some(checksWrites)) features.push("checkedWrites");
   if (grants?.some(namesSets)) features.push("setRules");
   if (command.declaration?.columns.some(({ defaultJson }) => defaultJson !== undefined))

@@ -243,8 +243,10 @@ export type JoinToken = z.infer<typeof joinTokenSchema>;
 export const grantSchema = z
   .strictObject({
     verb: z.enum(["read", "write", "create", "update", "delete", "resolve", "policy", "operate", "admin"]),
-    /** A prefix of bucket names; "" means all buckets. With a `keyPattern`, the full name of one bucket. */
-    bucketPrefix: z.string().regex(/^[a-z0-9._-]{0,64}$/),
+    /** A prefix of bucket names; "" means all buckets. With `exact` or a `keyPattern`, the full name of one bucket. */
+    bucketPrefix: z.string().regex(/^[a-z0-9._-]{0,64}$/, "a bucket's name has 1 to 64 of a-z 0-9 . _ -"),
+    /** From feature level 7 on. */
+    exact: z.literal(true).exactOptional(),
     /** One key, or a key prefix if it ends in a slash or is empty. From feature level 3 on. */
     keyPattern: text(PATTERN_CHARS_MAX)
       .refine(isPattern, "a claim must fill a whole segment, as in cart/{sub}/")
@@ -270,6 +272,12 @@ export const grantSchema = z
   })
   .refine(({ bucketPrefix, keyPattern }) => keyPattern === undefined || bucketPrefix !== "", {
     error: "a rule on keys must name its bucket",
+  })
+  .refine(({ bucketPrefix, exact }) => !exact || bucketPrefix !== "", {
+    error: "a right on one bucket must name the bucket: for all buckets, write only the verb",
+  })
+  .refine(({ keyPattern, exact }) => !exact || keyPattern === undefined, {
+    error: "a rule on keys is always about one bucket: leave out exact",
   });
 const roleVersionSchema = z.strictObject({
   grants: z.array(grantSchema).max(MAX.grantsOfRole),

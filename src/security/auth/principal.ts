@@ -1,6 +1,7 @@
 import { z } from "@hono/zod-openapi";
 import { InputError } from "../../core/kernel/assert.ts";
 import { ProblemError } from "../../core/kernel/problem-error.ts";
+import { type BucketRight, coversBucket } from "../../core/metadata/bucket-rights.ts";
 import { EFFECTS, fieldRuleSchema, isEffect } from "../../core/metadata/field-rules.ts";
 import { grantSchema } from "../../core/metadata/schemas.ts";
 import { covers, disjoint, isIn, type RuleRange, type RuleRanges, rangeOf, under } from "./covered-keys.ts";
@@ -26,9 +27,8 @@ const RULE_BYTES = 80;
 const SHORTFALLS_SHOWN = 3;
 
 /** Consecutive grants that differ only in their keys. A user may have thousands of rules, so each is kept only as a range. */
-interface Right {
+interface Right extends BucketRight {
   readonly verb: Verb;
-  readonly bucketPrefix: string;
   /** Null for a right on whole buckets. */
   readonly ranges: RuleRange[] | null;
   readonly fields: readonly FilledField[];
@@ -65,9 +65,9 @@ function atGate(verb: Verb): RequestedVerb {
 
 function rightsOf(grants: readonly FilledGrant[]): Right[] {
   const rights: Right[] = [];
-  for (const { verb, bucketPrefix, keyPattern, fields = NO_FIELDS } of grants) {
+  for (const { verb, bucketPrefix, exact, keyPattern, fields = NO_FIELDS } of grants) {
     const last = rights.at(-1);
-    if (keyPattern === undefined) rights.push({ verb, bucketPrefix, ranges: null, fields });
+    if (keyPattern === undefined) rights.push({ verb, bucketPrefix, exact, ranges: null, fields });
     else if (last?.ranges && last.verb === verb && last.bucketPrefix === bucketPrefix && last.fields === fields)
       last.ranges.push(rangeOf(keyPattern));
     else rights.push({ verb, bucketPrefix, ranges: [rangeOf(keyPattern)], fields });
@@ -126,13 +126,13 @@ export class Principal {
 
   /** The caller's rights, rebuilt on each use. Null: the caller may do everything. */
   get grants(): readonly FilledGrant[] | null {
-    const grantsOf = ({ verb, bucketPrefix, ranges, fields }: Right): FilledGrant[] =>
+    const grantsOf = ({ verb, bucketPrefix, exact, ranges, fields }: Right): FilledGrant[] =>
       ranges?.map(({ prefix }) => ({
         verb,
         bucketPrefix,
         keyPattern: prefix,
         ...(fields.length > 0 && { fields }),
-      })) ?? [{ verb, bucketPrefix }];
+      })) ?? [{ verb, bucketPrefix, ...(exact && { exact }) }];
     return this.#rights?.flatMap(grantsOf) ?? null;
   }
 
@@ -140,7 +140,7 @@ export class Principal {
   may(requested: RequestedVerb, bucket: string): boolean {
     if (this.#rights === null) return true;
     const verb = onBuckets(requested);
-    return this.#rights?.some((right) => right.verb === verb && !right.ranges && bucket.startsWith(right.bucketPrefix));
+    return this.#rights?.some((right) => right.verb === verb && !right.ranges && coversBucket(right, bucket));
   }
 
   /** True if the caller has this right on at least one whole bucket. */
@@ -272,12 +272,13 @@ export const GRANTS_HEADER = "starling-grants";
 /** Marks a user in the list of grants. */
 const PERSON = "person";
 
+/** Between nodes, `read:shop` is a prefix of bucket names, as earlier releases read it, and `read:=shop` is exactly one bucket. */
 export function grantsText({ grants, isPerson }: Principal): string | null {
-  const words = grants?.map(({ verb, bucketPrefix, keyPattern, fields }, at) => {
+  const words = grants?.map(({ verb, bucketPrefix, exact, keyPattern, fields }, at) => {
     // The rules of one pattern share their conditions, which may be long: `()` stands for those of the rule before.
     const conditions =
       fields && (fields === grants[at - 1]?.fields ? "()" : `(${encodeURIComponent(JSON.stringify(fields))})`);
-    return `${verb}${conditions ?? ""}:${bucketPrefix}${keyPattern === undefined ? "" : `/${encodeURIComponent(keyPattern)}`}`;
+    return `${verb}${conditions ?? ""}:${exact ? "=" : ""}${bucketPrefix}${keyPattern === undefined ? "" : `/${encodeURIComponent(keyPattern)}`}`;
   });
   return words ? [...words, ...(isPerson ? [PERSON] : [])].join(" ") : null;
 }
@@ -296,8 +297,14 @@ const filledFieldsSchema = z
   .min(1);
 
 function grantFrom(word: string, last: FilledGrant | undefined): FilledGrant {
-  const [, verb, conditions, bucketPrefix, keys] = /^([^:(]*)(?:\(([^:]*)\))?:([^/]*)(?:\/(.*))?$/.exec(word) ?? [];
-  const { data } = grantSchema.safeParse({ verb, bucketPrefix, ...(keys !== undefined && { keyPattern: "" }) });
+  const [, verb, conditions, exact, bucketPrefix, keys] =
+    /^([^:(]*)(?:\(([^:]*)\))?:(=)?([^/]*)(?:\/(.*))?$/.exec(word) ?? [];
+  const { data } = grantSchema.safeParse({
+    verb,
+    bucketPrefix,
+    ...(exact && { exact: true }),
+    ...(keys !== undefined && { keyPattern: "" }),
+  });
   try {
     if (data && conditions === undefined)
       return keys === undefined ? data : { ...data, keyPattern: decodeURIComponent(keys) };

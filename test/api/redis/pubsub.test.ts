@@ -289,8 +289,8 @@ it("channels have the rights of keys, and a subscriber that loses them is discon
       await setRole("user", "read:redis-channels/user/{sub}/", "create:redis-channels/user/{sub}/");
       await admin("PUT /v1/issuers/shop", { ...trustIn(issuer, "user"), skewMs: 1_000 });
       const jwt = issuer.token("ada", { exp: Math.floor(wallMs() / 1_000) + 20 });
-      const [app, gone] = [await tokenOf("app", "read:redis", "write:redis"), await tokenOf("gone", "read:redis")];
-      const narrowed = await tokenOf("narrowed", "read:redis");
+      const [app, gone] = [await tokenOf("app", "read:redis*", "write:redis*"), await tokenOf("gone", "read:redis*")];
+      const narrowed = await tokenOf("narrowed", "read:redis*");
       await c.kernel.sleep(1_000);
       const ada = await subscriber(c, "us", "PSUBSCRIBE user/*", jwt);
       const revoked = await subscriber(c, "us", "SUBSCRIBE user/bob/a", gone);

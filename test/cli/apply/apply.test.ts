@@ -260,7 +260,7 @@ test("a change that somebody makes meanwhile is not overwritten", async () => {
     code: 4,
     err: expect.stringContaining("roles.m: somebody has changed"),
   });
-  expect(await operator.must("role ls")).toContain("read:theirs");
+  expect(await operator.must("role ls")).toContain("read:theirs*");
 });
 
 test("a home gets a region and more shards in one apply, which says that its data enters the region", async () => {

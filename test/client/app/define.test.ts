@@ -122,6 +122,8 @@ const withRight = (right: string) => () =>
 
 test.each([
   ["write:shpo/order/", "no bucket shpo is declared"],
+  ["write:sh", "no bucket sh is declared"],
+  ["write:shpo*", "no bucket shpo is declared"],
   ["write:shpo", "no bucket shpo is declared"],
   ["write:shop/stocks/", '"stocks/" covers no key'],
   ["write:shop/stock", '"stock" covers no key'],
@@ -134,7 +136,8 @@ test.each([
 });
 
 test.each([
-  "write:sh",
+  "write:sh*",
+  "write:shop",
   "write:shop/",
   "write:shop/{sub}/",
   "write:shop/doc/{sub}",

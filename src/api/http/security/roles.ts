@@ -1,7 +1,9 @@
 import { z } from "@hono/zod-openapi";
+import { hasFeature } from "../../../core/kernel/features.ts";
 import { ProblemError } from "../../../core/kernel/problem-error.ts";
 import { versionOfRole } from "../../../core/metadata/access-commands.ts";
 import { apply } from "../../../core/metadata/apply.ts";
+import { exactRightRefusal } from "../../../core/metadata/bucket-rights.ts";
 import { type Command, levelNeeded } from "../../../core/metadata/commands.ts";
 import { newlyShared, type Rights } from "../../../core/metadata/issuer-overlap.ts";
 import { REFUSALS } from "../../../core/metadata/refusals.ts";
@@ -32,7 +34,7 @@ const BODY_BYTES = 2 ** 18;
 const { grants } = accessRoleSchema.shape;
 export const roleRequestSchema = z.strictObject({ grants, cases: casesSchema.exactOptional() }).openapi("Role", {
   description:
-    "A grant allows one kind of request on all buckets whose names begin with `bucketPrefix`. With a `keyPattern`, such as `cart/{sub}/`, " +
+    "A grant allows one kind of request on all buckets whose names begin with `bucketPrefix`, or with `exact` only on the bucket of that name. With a `keyPattern`, such as `cart/{sub}/`, " +
     "it allows it on those keys of the bucket with exactly this name. There the verb may also be `create`, `update` or `delete`, and `fields` may demand that a field is `unchanged`, or a claim such as `{sub}`. The role stays as it is unless each case gets the decision that it expects.",
 });
 export const trialRequestSchema = z
@@ -53,8 +55,8 @@ function roleView(accessRole: AccessRole): View {
   return { role, builtIn: BUILT_IN.has(role), version: versionOfRole(accessRole), grants: grants.map(grantView) };
 }
 
-export function grantView({ verb, bucketPrefix, keyPattern, fields }: FilledGrant): View {
-  return { verb, bucketPrefix, keyPattern, fields: fields?.map(({ field, is }) => ({ field, is })) };
+export function grantView({ verb, bucketPrefix, exact, keyPattern, fields }: FilledGrant): View {
+  return { verb, bucketPrefix, exact, keyPattern, fields: fields?.map(({ field, is }) => ({ field, is })) };
 }
 
 /** Throws 404. */
@@ -116,6 +118,8 @@ export async function putRole(api: Api, call: HttpRequest, id: string): Promise<
       },
     );
   const state = stateOf(api);
+  const tooEarly = hasFeature(state, "exactBuckets") ? null : exactRightRefusal(grants);
+  if (tooEarly !== null) throw new ProblemError("level-not-final", tooEarly, { status: REFUSALS["level-not-final"] });
   mustStayApart(state, { roles: new Map(state.roles).set(role, { role, grants }) });
   const change = { kind: "set-role", role, grants } as const;
   const [before, after] = [(state.roles.get(role)?.grants ?? []).map(grantText), grants.map(grantText)];
@@ -166,7 +170,7 @@ function ownRole(id: string): string {
 
 const SLUG = "issuers-share-records";
 
-/** Throws if the change would give users of two issuers access to the same records. */
+/** Throws if the change would give users of two issuers, or tokens and users, access to the same records. */
 export function mustStayApart(before: Rights, change: Partial<Rights>): void {
   const why = newlyShared(before, { ...before, ...change });
   if (why !== null) throw new ProblemError(SLUG, why, { status: REFUSALS[SLUG] });

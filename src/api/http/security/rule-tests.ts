@@ -97,6 +97,7 @@ function explain(grant: Grant, { as, claims: given, verb, record }: Case): { all
   const { bucketPrefix, keyPattern } = grant;
   if (keyPattern === undefined ? grant.verb !== (isEffect(verb) ? "write" : verb) : !includesVerb(grant.verb, verb))
     return decide(`gives no right to ${verb}`);
+  if (grant.exact) return decide(`covers ${allows ? "" : "only "}the bucket ${bucketPrefix}`);
   if (keyPattern === undefined)
     return decide(
       bucketPrefix === "" ? "covers all buckets" : `covers the buckets whose names begin with ${bucketPrefix}`,

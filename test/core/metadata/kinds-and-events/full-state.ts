@@ -1,13 +1,15 @@
 import type { Home } from "../../../../src/core/metadata/homes.ts";
 import type { ControlState } from "../../../../src/core/metadata/state.ts";
 
-/** The same type without optional fields, at any depth. */
+/** The same type without optional fields, at any depth. A grant is a rule on keys here, and such a rule can't have `exact`. */
 type Full<T> =
   T extends ReadonlyMap<string, infer V>
     ? ReadonlyMap<string, Full<V>>
-    : T extends object
-      ? { [K in keyof T]-?: Full<T[K]> }
-      : T;
+    : T extends { readonly bucketPrefix: string }
+      ? Required<Omit<T, "exact">>
+      : T extends object
+        ? { [K in keyof T]-?: Full<T[K]> }
+        : T;
 
 const HASH = "a".repeat(64);
 const INSTANCE = "b".repeat(32);
