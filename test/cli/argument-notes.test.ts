@@ -8,10 +8,6 @@ import { expect, onTestFinished, test } from "vitest";
 // Arguments that may mean something else than their writer thinks.
 
 test.each([
-  [["query", "SELECT 1 WHERE 12 > ?", "3"], /CAST\(\? AS NUMERIC\)/],
-  [["query", "SELECT 1 WHERE 12 > CAST(? AS NUMERIC)", "3"], /^$/],
-  [["query", "SELECT 1 WHERE urgent = ?", "true"], /pass 1 or 0/],
-  [["query", "SELECT ?", "FR"], /^$/],
   [["kv", "remove-field", "b", "k", "release.by"], /"release.by" is the name of one field/],
   [["kv", "set-field", "b", "k", "care.food", "1"], /"care.food" is the name of one field/],
   [["kv", "set-field", "b", "k", "weight", "1.5"], /^$/],

@@ -85,7 +85,12 @@ export const PACKAGES: Readonly<Record<string, Package>> = {
   "lossless-json": {
     why: "JSON on the command line with all digits, and members that stand twice",
     insteadOf: "JSON.rawJSON (not in Node 20)",
-    where: ["src/cli", "src/api/http/cluster/text-syntax.ts", "src/api/s3/settings/policy.ts"],
+    where: [
+      "src/cli",
+      "src/api/http/cluster/text-syntax.ts",
+      "src/api/http/sql/query.ts",
+      "src/api/s3/settings/policy.ts",
+    ],
   },
   "lua-redis-wasm": {
     why:

@@ -2,9 +2,10 @@ import { Command } from "commander";
 import type { ResponseOf } from "../../api/http/response-types.ts";
 import { eventsOf } from "../config/config-get.ts";
 import { type Context, contextOf, withExamples } from "../framework/context.ts";
-import { parseExact } from "../framework/exact-json.ts";
+import { exactText, parseExact } from "../framework/exact-json.ts";
 import { CliError, EXIT } from "../framework/exit.ts";
 import type { Output } from "../output/output.ts";
+import { parameterOf, refuseBooleanText } from "./query-values.ts";
 
 type Value = string | number | null | { readonly $b64: string };
 type Row = readonly Value[];
@@ -31,14 +32,18 @@ export function queryCommand(): Command {
   const command = new Command("query")
     .description("run SQL on the tables of a node (see `starling table`)")
     .argument("<sql>", "one SELECT statement")
-    .argument("[values...]", "values for the parameters of the statement: ?, or ?1 and ?2")
+    .argument(
+      "[values...]",
+      `values for the parameters of the statement: ?, or ?1 and ?2. 50 is a number, and '"50"' is text`,
+    )
     .option("--csv", "print CSV, for spreadsheets")
     .option("--live", "also print changes of the result, until Ctrl-C")
-    .action(async (sql: string, params: readonly string[], { csv, live }: QueryOptions, self: Command) => {
+    .action(async (sql: string, values: readonly string[], { csv, live }: QueryOptions, self: Command) => {
       const context = contextOf(self);
       if (csv && (live || context.out.json))
         throw new CliError(EXIT.usage, "--csv can't be used together with --live or --json");
-      noteNumbers(context.out, sql, params);
+      const params = values.map(parameterOf);
+      await refuseBooleanText(context.client, sql, values);
       if (live) return follow(context, { sql, params });
       // The schema allows any JSON in a cell; SQLite has only these values.
       const response = (await context.client.json("POST", "/v1/query", { sql, params })) as QueryResponse;
@@ -54,18 +59,6 @@ export function queryCommand(): Command {
   );
 }
 
-/** Warns about parameters that look like numbers or booleans: a shell passes only text, which SQLite sorts after every number. */
-function noteNumbers(out: Output, sql: string, params: readonly string[]): void {
-  if (params.some((value) => /^(?:true|false)$/i.test(value)))
-    out.note("values are sent as text, and SQLite keeps a boolean as a number: for such a column, pass 1 or 0");
-  const numbers = params.filter((value) => /^[-+]?\d*\.?\d+(?:e[-+]?\d+)?$/i.test(value));
-  const converted = sql.match(/\b(?:cast\s*\(|limit|offset)\s*[?$]/gi) ?? [];
-  if (numbers.length > converted.length)
-    out.note(
-      "values are sent as text. SQLite compares a text as a number only with a numeric column: beside sum(…) or any other expression, write CAST(? AS NUMERIC)",
-    );
-}
-
 function show(out: Output, { columns, rows }: QueryResponse): void {
   out.table(
     columns.map(({ name }) => name),
@@ -78,9 +71,11 @@ function textOf(value: Value): string | number | null {
   return typeof value === "object" && value !== null ? value.$b64 : value;
 }
 
-/** Writes rows as CSV (RFC 4180). Text that begins like a formula gets a leading apostrophe, so that spreadsheets don't run it. */
+/** Writes rows as CSV (RFC 4180). Text that begins like a formula gets a leading apostrophe, so that spreadsheets don't run it.
+ *  The empty string is quoted and NULL is not, which is how `starling import` tells them apart. */
 export function* csvOf({ columns, rows }: QueryResponse): Generator<string, void> {
   const cell = (value: Value): string => {
+    if (value === "") return '""';
     const text = String(textOf(value) ?? "");
     const safe = typeof value !== "number" && /^[=+\-@\t\r]/.test(text) ? `'${text}` : text;
     return /[",\r\n]/.test(safe) ? `"${safe.replaceAll('"', '""')}"` : safe;
@@ -91,10 +86,10 @@ export function* csvOf({ columns, rows }: QueryResponse): Generator<string, void
 
 async function follow(
   { out, client }: Context,
-  query: { readonly sql: string; readonly params: readonly string[] },
+  query: { readonly sql: string; readonly params: readonly unknown[] },
 ): Promise<void> {
   const { body } = await client.request("POST", "/v1/query?live", {
-    body: JSON.stringify(query),
+    body: exactText(query),
     headers: { "content-type": "application/json" },
     stallTimeoutMs: LIVE_TIMEOUT_MS,
   });

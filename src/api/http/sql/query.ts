@@ -1,6 +1,7 @@
 import { z } from "@hono/zod-openapi";
+import { parse } from "lossless-json";
 import { InputError } from "../../../core/kernel/assert.ts";
-import { utf8 } from "../../../core/kernel/bytes.ts";
+import { fromUtf8, utf8 } from "../../../core/kernel/bytes.ts";
 import {
   BOUND_MS,
   type Context,
@@ -9,6 +10,7 @@ import {
   type LiveQuery,
   mustBeReadable,
   mustOfferBound,
+  parseJson,
   problemOf,
   type Query,
   type QueryResult,
@@ -19,13 +21,13 @@ import {
 } from "../../../db/api.ts";
 import { nextTurn } from "../../../runtime/async/sleep.ts";
 import { withTimeout } from "../../../runtime/async/timeout.ts";
+import { checkType, readJsonBytes } from "../../listener/body.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";
 import { type Api, addLate, baseHeaders } from "../handler/api.ts";
-import { readSmallJson } from "../handler/control.ts";
 import { eventStream, eventText, HEARTBEAT_MS } from "../handler/sse.ts";
 import { BOUND_PARAMETERS, contextOf } from "../request/context.ts";
 
-const BODY_BYTES = 2 ** 20;
+const BODY = { bytes: 2 ** 20, slug: "body-too-large", setting: "of this call" } as const;
 const NO_SCALAR = "a parameter is a text, a number, a boolean or null: give each element of a list its own ?";
 const PART_ROWS = 500;
 const NDJSON = "application/x-ndjson";
@@ -45,13 +47,13 @@ export async function postQuery(api: Api, call: HttpRequest): Promise<Response> 
   const accept = call.headers.get("accept") ?? "";
   const isLive = parameters.has("live") || accept.includes("text/event-stream");
   const bound = boundOf(api, contextOf(call, parameters), isLive);
-  const { sql, params = [] } = check(queryRequest, await readSmallJson(call, BODY_BYTES), "bad-query");
+  const { sql, params } = statementOf(await bodyOf(call));
   const { queries } = api;
   if (!queries) throw new InputError("no-queries", "this node keeps no tables: send the query to another node");
   await mustBeReadable(api, true);
   const query: Query = {
     sql,
-    params: params.map((value) => (typeof value === "boolean" ? Number(value) : value)),
+    params,
     // Checked each time, because a right may be withdrawn while a live query runs.
     reads: (bucket) => call.caller.keyRanges("read", bucket),
     bound,
@@ -62,6 +64,27 @@ export async function postQuery(api: Api, call: HttpRequest): Promise<Response> 
   const headers = { ...baseHeaders(api, call), "content-type": isLines ? NDJSON : "application/json" };
   addLate(headers, result.late);
   return new Response(inParts(api, isLines ? linesOf(result) : jsonOf(result)), { headers });
+}
+
+function bodyOf(call: HttpRequest): Promise<Uint8Array> {
+  checkType(call, ["application/json"]);
+  return readJsonBytes(call, BODY);
+}
+
+/** An integer of up to 64 bits keeps its digits, as it does in a column. */
+export function statementOf(json: Uint8Array): Pick<Query, "sql" | "params"> {
+  const { sql, params = [] } = check(queryRequest, parseJson(json), "bad-query");
+  const values = params.map((value) => (typeof value === "boolean" ? Number(value) : value));
+  const mayBeRounded = (value: unknown): boolean => Number.isInteger(value) && !Number.isSafeInteger(value);
+  if (!values.some(mayBeRounded)) return { sql, params: values };
+  const digits = parse(fromUtf8(json), null, { parseNumber: String, onDuplicateKey: ({ newValue }) => newValue }) as {
+    params: string[];
+  };
+  const exact = (value: SqlValue, text = ""): SqlValue =>
+    mayBeRounded(value) && /^-?\d{1,19}$/.test(text) && BigInt.asIntN(64, BigInt(text)) === BigInt(text)
+      ? BigInt(text)
+      : value;
+  return { sql, params: values.map((value, i) => exact(value, digits.params[i])) };
 }
 
 function boundOf(api: Api, { bound, timeoutMs }: Context, isLive: boolean): Query["bound"] {
