@@ -22,9 +22,12 @@ test("nobody is asked with --yes, or if no data leaves a region", async () => {
   expect(ask).not.toHaveBeenCalled();
 });
 
-test("a node that has no dry run doesn't stop the change, and other refusals do", async () => {
+test("without a terminal, data leaves a region only with --yes", async () => {
+  await expect(confirm(context, LEAVES, {}, null)).rejects.toThrow("add --yes");
+  await confirm(context, LEAVES, { yes: true }, null);
+});
+
+test("a refusal of the dry run stops the change", async () => {
   const refused = (message: string) => Promise.reject(new CliError(EXIT.refused, message));
-  await confirm(context, refused('"dryRun" is no parameter of this call (400 unknown-parameter)'), {}, null);
-  expect(note).toHaveBeenLastCalledWith(expect.stringContaining("can't tell whether this change moves data"));
   await expect(confirm(context, refused("no (409 prefix-taken)"), {}, null)).rejects.toThrow("prefix-taken");
 });

@@ -181,9 +181,8 @@ test("a star in a right or in a stored prefix is accepted, with a warning that n
   expect(await commandsFor(shop, "policy")("set app lww --prefix claim/*")).toEqual(warned);
   const table = commandsFor(shop, "table");
   vi.spyOn(NodeClient.prototype, "json").mockResolvedValue({ version: 1, schemas: [] });
-  expect(await table("set claims --column title --prefix claim/*")).toEqual(warned);
-  expect(await table("set claims --column title --prefix claim/{sub}/")).toEqual(warned);
-  expect((await table("set claims --column a --column b=c --column d:text=e"))[1]).toContain("after 100: a, b. For");
+  expect(await table("set claims --column title:text --prefix claim/*")).toEqual(warned);
+  expect(await table("set claims --column title:text --prefix claim/{sub}/")).toEqual(warned);
 });
 
 test.each(["team/*", "team/{sub}/", "team/{sub in members/}/", "team/:id/"])(

@@ -35,16 +35,20 @@ test("table set keeps the defaults of unchanged columns, and --default sets or r
   expect(defaultsOf(operator)).toEqual(["false", '"nobody"', undefined]);
   await operator.must(`${SET} --column size:real --default done=null --default size=1.5`);
   expect(defaultsOf(operator)).toEqual([undefined, '"nobody"', "1.5"]);
-  await operator.must('table set tasks --column owner=by --default owner="a=b"');
+  await operator.must('table set tasks --column owner:text=by --default owner="a=b"');
   expect(defaultsOf(operator)).toEqual(['"a=b"']);
 });
 
-test("table set changes nothing if a default is unclear or invalid", async () => {
+test("table set changes nothing if a type or a default is unclear or invalid", async () => {
   const operator = await withTasks();
   const { version } = operator;
   for (const [line, problem] of [
-    ["table set tasks --column done", "--default done=null"],
-    ["table set tasks --column owner=by", "--default owner=null"],
+    ["table set tasks --column done:text", "--default done=null"],
+    ["table set tasks --column owner:text=by", "--default owner=null"],
+    [`${SET} --column price`, "column price needs a type"],
+    ["table set tasks --column owner=by", "--column owner:TYPE=by"],
+    ["table set tasks --bucket other --column owner", "column owner needs a type"],
+    [`${SET} --index none --index owner`, "can't be combined"],
     [`${SET} --default owner=ada`, "is not a valid default"],
     [`${SET} --default owner`, "is not a valid default"],
     [`${SET} --default size=1`, "no --column size"],
@@ -66,28 +70,59 @@ test("table set doesn't undo a change of the defaults that it hasn't read", asyn
   expect(defaultsOf(operator)).toEqual(["true"]);
 });
 
-test("table set warns a caller who may replace a table, but can't read its defaults", async () => {
+test("table set doesn't drop an index along with its column", async () => {
+  const operator = await withTasks();
+  await operator.must("table set tasks --index owner");
+  await expect(operator.must("table set tasks --column done")).rejects.toThrow("--index none");
+  await operator.must("table set tasks --column done --index none");
+});
+
+test("a caller who can't read a table replaces it only by naming all options", async () => {
   const operator = await withTasks();
   await operator.must("role set designer policy:tasks");
   operator.token = JSON.parse(await operator.must("token create --role designer --json")).secret;
-  const warning = "could not be read";
-  expect(await operator.run(...SET.split(" "))).toMatchObject({ code: 0, err: expect.stringContaining(warning) });
-  const created = await operator.run("table", "set", "other", "--bucket", "tasks", "--column", "a:real");
-  expect(created).toMatchObject({ code: 0, err: expect.not.stringContaining(warning) });
+  const line = "table set tasks --bucket tasks --column done:boolean";
+  await expect(operator.must(line)).rejects.toThrow("could not be read");
+  expect(defaultsOf(operator)).toEqual(["false", '"nobody"']);
+  await operator.must(`${line} --prefix none --index none --default none`);
+  expect(defaultsOf(operator)).toEqual([undefined]);
+  await operator.must("table set other --bucket tasks --column a:real");
 });
 
-test("table set warns of a column whose field the records won't have", async () => {
+function setSchema(operator: Operator, place: string, schema: object): Promise<string> {
+  return operator.must(`schema set ${place} ${fileWith(JSON.stringify(schema), "s.json")}`);
+}
+
+test("a column without a type gets the one type that the schema allows", async () => {
   const operator = await withTasks();
-  const setSchema = (place: string, schema: object) =>
-    operator.must(`schema set ${place} ${fileWith(JSON.stringify(schema), "s.json")}`);
-  const notesOf = async (options: string): Promise<string> =>
-    (await operator.run(...`table set t --bucket shop ${options}`.split(" "))).err;
-  await setSchema("shop/team/", { properties: { by: true }, additionalProperties: false });
-  const said = await notesOf("--prefix team/ --column by --column who=bye --column all:json=");
-  expect(said.match(/column \w+ will be null/g)).toEqual(["column who will be null"]);
-  await setSchema("shop/team/red/", { type: "object" });
-  expect(await notesOf("--prefix team/ --column bye")).toContain("will be null, except");
-  await setSchema("shop/find/", { properties: { tags: { type: "array" } } });
-  const ofSets = await notesOf("--prefix find/ --column tags --column all:json=tags --column by");
-  expect(ofSets.match(/column \w+ will be null/g)).toEqual(["column tags will be null"]);
+  const properties = {
+    a: { type: ["integer", "null"] },
+    b: { anyOf: [{ type: "integer" }, { type: "number" }] },
+    c: { enum: ["open", "done"] },
+    d: { type: "object", properties: { on: { type: "boolean" } } },
+    mixed: { type: ["string", "number"] },
+  };
+  await setSchema(operator, "shop", { properties });
+  const set = "table set t --bucket shop --json --column";
+  const { columns } = JSON.parse(await operator.must(`${set} a --column b --column c --column d --column e=d.on`));
+  expect(columns.map(({ type }: { type: string }) => type)).toEqual(["integer", "real", "text", "json", "boolean"]);
+  await expect(operator.must(`${set} mixed`)).rejects.toThrow("needs a type");
+  await setSchema(operator, "shop/old/", { properties: { a: { type: "string" } } });
+  await expect(operator.must(`${set} other=a`)).rejects.toThrow("needs a type");
+});
+
+test("table set refuses a column whose field no record can have", async () => {
+  const operator = await withTasks();
+  const run = (options: string) => operator.run(...`table set t --bucket shop ${options}`.split(" "));
+  await setSchema(operator, "shop/team/", { properties: { by: true }, additionalProperties: false });
+  const { code, err } = await run("--prefix team/ --column by:text --column who:text=bye --column all:json=");
+  expect([code, err.match(/column \w+ will be null/g)]).toEqual([2, ["column who will be null"]]);
+  await setSchema(operator, "shop/team/red/", { type: "object" });
+  expect(await run("--prefix team/ --column bye:text")).toMatchObject({
+    code: 0,
+    err: expect.stringContaining("will be null, except"),
+  });
+  await setSchema(operator, "shop/find/", { properties: { tags: { type: "array" } } });
+  const ofSets = await run("--prefix find/ --column tags:text --column all:json=tags --column by:text");
+  expect(ofSets.err.match(/column \w+ will be null/g)).toEqual(["column tags will be null"]);
 });

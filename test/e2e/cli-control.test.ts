@@ -64,11 +64,10 @@ describe("an upgrade", () => {
 });
 
 describe("policies", () => {
-  test("say which level they lose when they are set without it", () => {
+  test("keep a level when they are set without it", () => {
     printed("policy", "set", "orders", "lww", "--w", "quorum", "--r", "node");
-    const { stderr } = starling("policy", "set", "orders", "fww", "--r", "session");
-    expect(stderr.match(/no longer has [^:]+/g)).toEqual(["no longer has --w quorum"]);
-    printed("policy", "set", "orders", "default");
+    expect(printed("policy", "set", "orders", "fww", "--r", "session")).toContain("fww w=quorum r=session");
+    printed("policy", "set", "orders", "default", "--w", "none", "--r", "none");
   });
 
   test("are set with a reason, listed, shown with their history, and taken back", () => {

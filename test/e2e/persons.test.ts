@@ -240,7 +240,7 @@ test("the trial issuer signs in for pages of this machine, and for no others", a
   expect(await ask("nobody", "GET", "/v1/login", undefined, { headers })).toMatchObject({ name: "shop:gil" });
 });
 
-test("issuer set warns when it drops the claim that chose a person's roles", async () => {
+test("issuer set keeps the claim that chooses a user's roles", async () => {
   const trust = ["--url", trial.issuer.url, "--audience", TRIAL_AUDIENCE, "--role", "customer"];
   const set = (...more: string[]) =>
     starlingWith(
@@ -249,5 +249,6 @@ test("issuer set warns when it drops the claim that chose a person's roles", asy
       ANSWER_MS,
     );
   expect(await set("--roles-claim", "roles")).toMatchObject({ code: 0, stderr: "" });
-  expect((await set("--skew", "2m")).stderr).toContain("each user now has all of the roles customer");
+  expect(JSON.parse((await set("--skew", "2m", "--json")).stdout)).toMatchObject({ rolesClaim: "roles" });
+  expect(JSON.parse((await set("--roles-claim", "none", "--json")).stdout)).not.toHaveProperty("rolesClaim");
 });

@@ -67,10 +67,15 @@ export async function send<M extends string, P extends string, const D>(
   path: P,
   body: D,
   reason = "",
+  ifVersion?: number,
 ): Promise<ResponseAt<M, P, D>> {
   // Headers carry bytes: UTF-8, as the API reads it.
   const bytes = [...new TextEncoder().encode(reason)].map((byte) => String.fromCharCode(byte));
-  const headers = { "content-type": "application/json", ...(reason && { "starling-reason": bytes.join("") }) };
+  const headers = {
+    "content-type": "application/json",
+    ...(reason && { "starling-reason": bytes.join("") }),
+    ...(ifVersion !== undefined && { "if-match": `"${ifVersion}"` }),
+  };
   const signal = AbortSignal.timeout(SEND_TIMEOUT_MS);
   const init = { method, headers, signal, body: JSON.stringify(body) };
   sending += 1;

@@ -5,6 +5,7 @@ import { type Context, contextOf, withExamples } from "../framework/context.ts";
 import { CliError, EXIT } from "../framework/exit.ts";
 import { unreachedNodes } from "../framework/node-discovery.ts";
 import { formatCount } from "../output/format.ts";
+import { awaitBegun } from "../output/unfinished.ts";
 import { writeHeaders } from "../records/write-options.ts";
 import { bucketPath, createCommand, listAllCommand, setCommand } from "./bucket-settings.ts";
 import { showDefaultKey } from "./default-key.ts";
@@ -173,12 +174,12 @@ function destroyCommand(): Command {
       const response = await client.json("DELETE", pathOf(bucket), undefined, {
         headers: writeHeaders(options),
       });
-      show(context, response);
       const isDone = ({ state, keyIsLeft, plainIsLeft }: KeyResponse["nodes"][number]): boolean =>
         state === "destroyed" && keyIsLeft === null && !plainIsLeft;
       const left = response.nodes.filter((node) => !isDone(node)).map(({ node }) => node);
-      if (left.length > 0)
-        throw new CliError(EXIT.failed, `the values can still be read with the data of ${left.join(", ")}`);
+      if (left.length === 0) return show(context, response);
+      const missing = `the values can still be read with the data of ${left.join(", ")}`;
+      out.partial(response, [missing], () => showNodes(context, "bucket", response.nodes));
     });
   return withExamples(
     command,
@@ -232,25 +233,39 @@ async function drop(context: Context, bucket: string, options: DropOptions): Pro
   if (!options.cancel && options.confirm !== bucket)
     throw new CliError(EXIT.usage, `this deletes all records of bucket ${bucket}: to confirm, add --confirm ${bucket}`);
   const headers = writeHeaders(options);
-  let status = await client.json(options.cancel ? "DELETE" : "POST", path, undefined, { headers });
-  for (let lastPrinted = ""; status.state === "running" && options.wait; status = await client.get(path)) {
+  const begun = await client.json(options.cancel ? "DELETE" : "POST", path, undefined, { headers });
+  const what = `${options.cancel ? "the cancellation of " : ""}the drop of bucket ${bucket}`;
+  const status = options.wait ? await awaitBegun(out, begun, what, untilEnded(context, bucket, begun)) : begun;
+  const print = (): void => {
+    if (status.state === "running") out.line(`bucket ${bucket} is being dropped: see starling bucket list ${bucket}`);
+    else
+      out.line(status.state === "done" ? `bucket ${bucket} is dropped` : `the drop of bucket ${bucket} is cancelled`);
+    if (status.state !== "cancelled") noteKept(context, status);
+  };
+  if (status.state === "cancelled" && !options.cancel) out.partial(status, ["somebody has cancelled the drop"], print);
+  const unreached = status.state === "done" ? await unreachedNodes(context) : [];
+  if (unreached.length === 0) return out.result(status, print);
+  out.partial(
+    status,
+    [`${unreached.join(", ")} may be cut off, and would keep serving the bucket until reconnected`],
+    print,
+  );
+}
+
+async function untilEnded({ client, out }: Context, bucket: string, begun: Drop): Promise<Drop> {
+  let status = begun;
+  for (
+    let lastPrinted = "";
+    status.state === "running";
+    status = await client.get(`${bucketPath(bucket)}/drop` as const)
+  ) {
     const waits = status.waitsFor.length > 0 ? `; the drop waits: ${status.waitsFor.join("; ")}` : "";
     const text = `${formatCount(status.recordsLeft ?? 0)} records are left${waits}`;
     if (text !== lastPrinted) out.note(text);
     lastPrinted = text;
     await sleep(POLL_MS);
   }
-  const unreached = status.state === "done" ? await unreachedNodes(context) : [];
-  if (unreached.length > 0)
-    out.note(`${unreached.join(", ")} may be cut off, and would keep serving the bucket until reconnected`);
-  out.result(status, () => {
-    if (status.state === "running") out.line(`bucket ${bucket} is being dropped: see starling bucket list ${bucket}`);
-    else
-      out.line(status.state === "done" ? `bucket ${bucket} is dropped` : `the drop of bucket ${bucket} is cancelled`);
-    if (status.state !== "cancelled") noteKept(context, status);
-  });
-  if (status.state === "cancelled" && !options.cancel)
-    throw new CliError(EXIT.failed, "somebody has cancelled the drop");
+  return status;
 }
 
 function noteKept({ out }: Context, { kept }: Pick<Drop, "kept">): void {

@@ -1,8 +1,11 @@
 import { Command } from "commander";
 import { BUCKET_TYPES } from "../../../crdt/type-names.ts";
 import type { ResponseOf } from "../../api/http/response-types.ts";
+import { parseDurationMs } from "../../runtime/config/units.ts";
 import { type Context, contextOf, withExamples } from "../framework/context.ts";
 import { CliError, EXIT } from "../framework/exit.ts";
+import { ifMatch, ifReadable, isVersionMismatch, NONE, retryOnMismatch } from "../framework/stored-options.ts";
+import { type Consent, requireConsent, YES } from "../output/consent.ts";
 import { formatBytes, formatCount } from "../output/format.ts";
 import { writeHeaders } from "../records/write-options.ts";
 
@@ -35,8 +38,8 @@ export function createCommand(): Command {
     )
     .action(async (bucket: string, options: SettingOptions, self: Command) => {
       const context = contextOf(self);
-      await put(context, bucket, options, { "if-match": '"0"' }).catch(async (error: unknown) => {
-        if (!(error instanceof CliError && error.message.includes("version-mismatch"))) throw error;
+      await put(context, bucket, options, ifMatch(0)).catch(async (error: unknown) => {
+        if (!isVersionMismatch(error)) throw error;
         throw new CliError(EXIT.refused, `bucket ${bucket} was created already: change it with starling bucket set`);
       });
     });
@@ -50,16 +53,42 @@ export function createCommand(): Command {
 export function setCommand(): Command {
   const command = withSettings(new Command("set"))
     .description("change settings of a bucket; the value none removes a setting. Records that exist stay as they are")
-    .action(async (bucket: string, options: SettingOptions, self: Command) => {
+    .option(...YES)
+    .action(async (bucket: string, options: SettingOptions & Consent, self: Command) => {
       if (SETTINGS.every((name) => options[name] === undefined))
         throw new CliError(EXIT.usage, "name a setting: --type, --quota, --history or --ttl");
-      await put(contextOf(self), bucket, options);
+      const context = contextOf(self);
+      await retryOnMismatch(async () => put(context, bucket, options, await confirmHistory(context, bucket, options)));
     });
   return withExamples(
     command,
     ["raise the quota", "bucket set orders --quota 20GiB"],
     ["any type again", "bucket set visits --type none"],
   );
+}
+
+/** A shorter history lets nodes delete the older versions of records, so it needs consent.
+ *  @returns the condition under which the decision holds */
+async function confirmHistory(
+  { client }: Context,
+  bucket: string,
+  options: SettingOptions & Consent,
+): Promise<Record<string, string>> {
+  const { history, yes } = options;
+  if (history === undefined || yes) return {};
+  const historyMs = history === NONE ? 0 : parseDurationMs(history);
+  const stored = await ifReadable(client.get(bucketPath(bucket)));
+  if (!stored)
+    await requireConsent(
+      options,
+      `the settings of bucket ${bucket} could not be read, and a shorter history would delete older versions of its records`,
+    );
+  else if (stored.history !== null && historyMs < parseDurationMs(stored.history))
+    await requireConsent(
+      options,
+      `bucket ${bucket} keeps ${stored.history} of history, and a shorter history deletes older versions of its records`,
+    );
+  return stored ? ifMatch(stored.version) : {};
 }
 
 async function put(
@@ -69,7 +98,7 @@ async function put(
   condition: Readonly<Record<string, string>> = {},
 ): Promise<void> {
   const given = SETTINGS.filter((name) => options[name] !== undefined);
-  const body = Object.fromEntries(given.map((name) => [name, options[name] === "none" ? null : options[name]]));
+  const body = Object.fromEntries(given.map((name) => [name, options[name] === NONE ? null : options[name]]));
   const headers = { ...writeHeaders(options), ...condition };
   const response = await client.json("PUT", bucketPath(bucket), body, { headers });
   out.result(response, () =>
@@ -88,13 +117,15 @@ export function listAllCommand(): Command {
       const response = await client.get(`/v1/buckets?${query}`);
       if (bucket && response.buckets.length === 0 && !response.missing && !response.leftOut)
         throw new CliError(EXIT.notFound, `there is no bucket ${bucket}: it has neither records nor settings`);
-      out.result(response, () => {
+      const print = (): void =>
         out.table(["bucket", "home", "records", "bytes", ...SETTINGS, "state"], response.buckets.map(rowOf));
-        if (response.missing)
-          out.note(`no holder of ${response.missing.join(", ")} has responded: buckets may be missing`);
-        if (response.leftOut)
-          out.note(`only nodes in their regions list all buckets of ${response.leftOut.join(", ")}`);
-      });
+      const { missing, leftOut } = response;
+      const gaps = [
+        ...(missing ? [`no holder of ${missing.join(", ")} has responded: buckets may be missing`] : []),
+        ...(leftOut ? [`only nodes in their regions list all buckets of ${leftOut.join(", ")}`] : []),
+      ];
+      if (gaps.length > 0) out.partial(response, gaps, print);
+      out.result(response, print);
     });
   return withExamples(command, ["all of them", "bucket list"], ["how large one is", "bucket list orders --bytes"]);
 }

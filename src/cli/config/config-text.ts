@@ -2,6 +2,8 @@ import { Command, Option } from "commander";
 import type { ResponseOf } from "../../api/http/response-types.ts";
 import { contextOf, withExamples } from "../framework/context.ts";
 import { CliError, EXIT } from "../framework/exit.ts";
+import type { NodeClient } from "../framework/http-client.ts";
+import { conditionFor, ifReadable, merged, NONE, retryOnMismatch, unreadable } from "../framework/stored-options.ts";
 import { bytesIfThere } from "../framework/text-file.ts";
 import { formatBytes } from "../output/format.ts";
 import { type Output, preview } from "../output/output.ts";
@@ -73,7 +75,7 @@ function getCommand(): Command {
 }
 
 interface SetOptions {
-  readonly format?: "yaml" | "json";
+  readonly format?: "yaml" | "json" | typeof NONE;
   readonly ifVersion?: string;
   readonly reason?: string;
 }
@@ -97,7 +99,10 @@ function setCommand(): Command {
     .argument("<name>", "1 to 64 of a-z 0-9 . _ -")
     .argument("<file>", "- reads standard input")
     .addOption(
-      new Option("--format <format>", "by default, a file whose name ends in .json is JSON").choices(["yaml", "json"]),
+      new Option(
+        "--format <format>",
+        "a text keeps its format. For a new text, or with none, a file whose name ends in .json is JSON",
+      ).choices(["yaml", "json", NONE]),
     )
     .action(async (name: string, file: string, options: SetOptions, self: Command) => {
       const { out, client } = contextOf(self);
@@ -108,10 +113,7 @@ function setCommand(): Command {
           EXIT.usage,
           `${file === "-" ? "standard input" : file} is empty, so ${name} stays as it is. To delete it, run \`starling config text rm ${name}\``,
         );
-      const format = options.format ?? (file.endsWith(".json") ? "json" : "yaml");
-      const headers = { "content-type": `application/${format}`, ...conditionOf(options) };
-      const response = await client.request("PUT", pathOf(name), { body, headers });
-      const result = (await response.json()) as ResponseOf<"PUT /v1/config/texts/{id}">;
+      const result = await putText(client, name, body, file.endsWith(".json") ? "json" : "yaml", options);
       out.result(result, () => out.line(`${name} has version ${result.version}`));
     });
   return withExamples(
@@ -119,6 +121,32 @@ function setCommand(): Command {
     ["from a file", 'config text set access access.yaml --reason "the new shop"'],
     ["only if nobody changed it meanwhile", "config text set access access.yaml --if-version 41"],
   );
+}
+
+/** @param formatOfFile applies if neither the options nor the stored text have a format */
+async function putText(
+  client: NodeClient,
+  name: string,
+  body: Uint8Array,
+  formatOfFile: string,
+  options: SetOptions,
+): Promise<ResponseOf<"PUT /v1/config/texts/{id}">> {
+  const isComplete = options.format !== undefined;
+  let isUnreadable = false;
+  return retryOnMismatch(async () => {
+    const list = isComplete ? null : await ifReadable(client.get(ALL));
+    isUnreadable = !isComplete && !list;
+    const stored = list?.texts.find((text) => text.name === name && text.format);
+    const headers = {
+      "content-type": `application/${merged(options.format, stored?.format, String) ?? formatOfFile}`,
+      ...conditionOf(options),
+      ...conditionFor(stored?.version ?? null, options.ifVersion, isComplete),
+    };
+    const response = await client.request("PUT", pathOf(name), { body, headers });
+    return (await response.json()) as ResponseOf<"PUT /v1/config/texts/{id}">;
+  }).catch((error: unknown) => {
+    throw isUnreadable ? unreadable(error, `text ${name}`, "its options (--format)") : error;
+  });
 }
 
 function removeCommand(): Command {

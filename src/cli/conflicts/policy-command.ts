@@ -1,16 +1,14 @@
 import { Command, Option } from "commander";
 import type { ResponseOf } from "../../api/http/response-types.ts";
 import { POLICY_NAMES } from "../../core/conflicts/policy-names.ts";
-import { contextOf, withExamples } from "../framework/context.ts";
+import { type Context, contextOf, withExamples } from "../framework/context.ts";
 import { exactText } from "../framework/exact-json.ts";
-import { CliError, EXIT } from "../framework/exit.ts";
 import type { NodeClient } from "../framework/http-client.ts";
+import { conditionFor, ifReadable, retryOnMismatch, unreadable } from "../framework/stored-options.ts";
+import { type Consent, requireConsent, YES } from "../output/consent.ts";
 import type { Output } from "../output/output.ts";
 import { writeHeaders } from "../records/write-options.ts";
-
-type FullPolicy = Extract<ResponseOf<"GET /v1/policies/{bucket}">["policy"], { show: "region-order" }>;
-/** Any policy, including one that a user has typed and no node has validated yet. */
-type Policy = { readonly show: string } & Partial<Omit<FullPolicy, "show">>;
+import { beginsToSettle, namesEverything, type Policy, type PolicyOptions, policyAfter } from "./policy-change.ts";
 
 type PolicyView = ResponseOf<"GET /v1/policies">["policies"][number];
 
@@ -57,11 +55,6 @@ function prefixOption(): Option {
   return new Option("--prefix <text>", "for keys that begin with this text; the longest matching prefix applies");
 }
 
-interface PolicyOptions extends PrefixOptions {
-  readonly regions?: string;
-  readonly settle?: boolean;
-}
-
 const POLICIES = POLICY_NAMES.join(", ");
 
 /** Adds the arguments and options that name a policy, and the keys to which it applies. */
@@ -77,22 +70,15 @@ function withPolicy(command: Command, policies: string): Command {
     .addOption(prefixOption());
 }
 
-function policyFrom(show: string, { regions, settle }: PolicyOptions): Policy {
-  if (show === "region-order" && regions === undefined)
-    throw new CliError(EXIT.usage, "region-order needs the order of the regions: add --regions eu,us,ap");
-  return { show, ...(regions !== undefined && { regions: regions.split(",") }), ...(settle && { settle }) };
-}
-
-interface SetOptions extends PolicyOptions {
-  readonly w?: string;
-  readonly r?: string;
+interface SetOptions extends PolicyOptions, Consent {
   readonly ifVersion?: string;
   readonly reason?: string;
 }
 
 function setCommand(): Command {
   const command = withPolicy(new Command("set"), `${POLICIES}, or default`)
-    .description("set a bucket's policy; `default` removes it")
+    .description("set a bucket's policy; `default` removes it. Omitted options keep their values, and none removes one")
+    .option("--no-settle", "leave conflicts open")
     .option(
       "--w <level>",
       "default level for writes: which nodes must have a write on disk before it is confirmed: node, 2, quorum, all …",
@@ -100,33 +86,10 @@ function setCommand(): Command {
     .option("--r <level>", "default level for reads: which nodes a read must consult: node, session, quorum, all …")
     .option("--if-version <version>", "only if the policy still has this version (0: never set)")
     .option("--reason <text>", "the reason for the change, which is stored with it")
-    .action(async (bucket: string, show: string, options: SetOptions, self: Command) => {
-      const { out, client } = contextOf(self);
-      const condition = options.ifVersion === undefined ? {} : { "if-match": `"${options.ifVersion}"` };
-      const headers = {
-        ...writeHeaders({ ...(options.reason !== undefined && { reason: options.reason }) }),
-        ...condition,
-      };
-      const path = pathOf(bucket, options.prefix);
-      const keys = `${bucket}${options.prefix === undefined ? "" : `/${options.prefix}…`}`;
-      if (show === "default") {
-        await client.send("DELETE", path, headers);
-        out.result({ bucket, policy: null }, () => out.line(`${keys} uses the default policy again`));
-        return;
-      }
-      const policy: Policy = {
-        ...policyFrom(show, options),
-        ...(options.w !== undefined && { w: options.w }),
-        ...(options.r !== undefined && { r: options.r }),
-      };
-      const before = await fetchCurrentPolicy(client, path);
-      const response = await client.json("PUT", path, policy, { headers });
-      for (const option of before ? lostOptions(before, policy) : [])
-        out.note(
-          `this replaced the whole policy, so ${keys} no longer has ${option}: to keep it, set the policy again with that option`,
-        );
-      out.result(response, () => out.line(`${keys} has policy ${textOf(policy)} (version ${response.version})`));
-    });
+    .option(...YES)
+    .action((bucket: string, show: string, options: SetOptions, self: Command) =>
+      setPolicy(contextOf(self), bucket, show, options),
+    );
   return withExamples(
     command,
     ["keep concurrent values visible", 'policy set carts siblings --reason "sums were lost"'],
@@ -134,30 +97,74 @@ function setCommand(): Command {
     ["only for keys with a prefix, and resolved automatically", "policy set carts union --prefix wish/ --settle"],
     ["only if nobody changed it meanwhile", "policy set carts union --if-version 17"],
     ["writes reach a majority of all nodes before they are acknowledged", "policy set orders lww --w quorum"],
+    ["remove that level, and keep the other options", "policy set orders lww --w none"],
     ["return to the default", "policy set carts default"],
   );
 }
 
-function lostOptions(before: Policy, after: Policy): string[] {
-  const levels = (["w", "r"] as const).filter((level) => before[level] !== undefined && after[level] === undefined);
-  return [
-    ...(before.settle && !after.settle ? ["--settle"] : []),
-    ...levels.map((level) => `--${level} ${before[level]}`),
-  ];
+async function setPolicy({ out, client }: Context, bucket: string, show: string, options: SetOptions): Promise<void> {
+  const { prefix, ifVersion, reason } = options;
+  const path = pathOf(bucket, prefix);
+  const keys = `${bucket}${prefix === undefined ? "" : `/${prefix}…`}`;
+  let isUnreadable = false;
+  await retryOnMismatch(async () => {
+    const current = await ifReadable(client.get(path));
+    const policy = policyAfter(show, options, current?.isDefault === false ? current.policy : null);
+    const isComplete = namesEverything(show, options);
+    isUnreadable = !current && !isComplete;
+    const headers = {
+      ...writeHeaders({ ...(reason !== undefined && { reason }) }),
+      ...conditionFor(current?.version ?? null, ifVersion, isComplete),
+    };
+    const applied = policy ?? (await inheritedPolicy(client, bucket, prefix));
+    if (applied && beginsToSettle(current?.policy ?? null, applied))
+      await confirmSettling(client, bucket, applied, options);
+    if (!policy) {
+      await client.send("DELETE", path, headers);
+      return out.result({ bucket, policy: null }, () => out.line(`${keys} uses the default policy again`));
+    }
+    const response = await client.json("PUT", path, policy, { headers });
+    out.result(response, () => out.line(`${keys} has policy ${textOf(policy)} (version ${response.version})`));
+  }).catch((error: unknown) => {
+    throw isUnreadable ? unreadable(error, `the policy of ${keys}`, "--w, --r, and --settle or --no-settle") : error;
+  });
 }
 
-/** The policy that these keys have of their own. Null if they have none, or if the caller may set the policy, but not read it. */
-async function fetchCurrentPolicy(client: NodeClient, path: ReturnType<typeof pathOf>): Promise<Policy | null> {
-  try {
-    const { policy, isDefault } = await client.get(path);
-    return isDefault ? null : policy;
-  } catch (error) {
-    if (error instanceof CliError && error.exitCode !== EXIT.unreachable) return null;
-    throw error;
-  }
+/** The policy that applies to a prefix without one of its own. Null for a whole bucket, or if the caller may not read it. */
+async function inheritedPolicy(client: NodeClient, bucket: string, prefix: string | undefined): Promise<Policy | null> {
+  if (prefix === undefined) return null;
+  const shorter = [...prefix].slice(0, -1).join("") || undefined;
+  return (await ifReadable(client.get(pathOf(bucket, shorter))))?.policy ?? null;
+}
+
+/** A policy that settles also discards the losing values of the conflicts that are open already. */
+async function confirmSettling(client: NodeClient, bucket: string, policy: Policy, options: SetOptions): Promise<void> {
+  if (options.yes) return;
+  const { show, regions } = policy;
+  const simulation = await ifReadable(
+    simulate(client, bucket, { show, ...(regions && { regions }) }, "0", options.prefix),
+  );
+  const count = simulation?.open.complete ? simulation.open.conflicts : null;
+  if (count === 0) return;
+  const conflicts = count === null ? "the open conflicts" : `${count} open ${count === 1 ? "conflict" : "conflicts"}`;
+  await requireConsent(
+    options,
+    `the policy ${show} will resolve ${conflicts} of bucket ${bucket}, and discard the losing values`,
+  );
 }
 
 type Simulated = ResponseOf<"POST /v1/policies/{bucket}/simulate">;
+
+function simulate(
+  client: NodeClient,
+  bucket: string,
+  policy: Policy,
+  limit: string,
+  prefix?: string,
+): Promise<Simulated> {
+  const query = new URLSearchParams({ limit, ...(prefix !== undefined && { prefix }) });
+  return client.json("POST", `${pathOf(bucket)}/simulate?${query}` as const, policy);
+}
 
 function simulateCommand(): Command {
   const command = withPolicy(new Command("simulate"), POLICIES)
@@ -165,11 +172,11 @@ function simulateCommand(): Command {
     .option("--limit <n>", "how many changes to show", "20")
     .action(async (bucket: string, show: string, options: PolicyOptions & { limit: string }, self: Command) => {
       const { out, client } = contextOf(self);
-      const query = new URLSearchParams({ limit: options.limit });
-      if (options.prefix !== undefined) query.set("prefix", options.prefix);
-      const path = `${pathOf(bucket)}/simulate?${query}` as const;
-      const response = await client.json("POST", path, policyFrom(show, options));
-      out.result(response, () => showSimulated(out, response));
+      const policy = policyAfter(show, options) ?? { show };
+      const response = await simulate(client, bucket, policy, options.limit, options.prefix);
+      const print = (): void => showSimulated(out, response);
+      if (response.open.complete && response.past.complete) return out.result(response, print);
+      out.partial(response, ["not all conflicts were examined: narrow the keys with --prefix"], print);
     });
   return withExamples(command, ["before it is set", "policy simulate carts union"]);
 }

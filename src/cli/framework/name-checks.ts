@@ -5,6 +5,7 @@ import { CliError, EXIT, type ExitCode } from "./exit.ts";
 import type { NodeClient } from "./http-client.ts";
 import { prefixWarnings } from "./pattern-warnings.ts";
 import { splitPlace } from "./place.ts";
+import { merged } from "./stored-options.ts";
 
 // Warns on standard error about buckets and regions that don't exist. Many commands accept a bucket without records or a region without
 // nodes, so a typo would go unnoticed. The warning changes neither the result nor the exit code.
@@ -205,7 +206,9 @@ function bucketOf(command: Command): string | undefined {
 function regionsOf(command: Command): string[] {
   const { region, regions, take } = command.opts<Partial<Record<"region" | "regions" | "take", string>>>();
   const taken = take === "shown" || take === "proposal" ? undefined : take;
-  return [...new Set([region, taken, ...(regions?.split(",") ?? [])])].filter((name) => name !== undefined);
+  return [...new Set([region, taken, ...(merged(regions, [], (list) => list.split(",")) ?? [])])].filter(
+    (name) => name !== undefined,
+  );
 }
 
 /** Returns null if the node doesn't respond, or if the caller isn't allowed to make this request. */

@@ -2,7 +2,10 @@ import { Command, Option } from "commander";
 import type { ResponseOf } from "../../api/http/response-types.ts";
 import { type Context, contextOf, withExamples } from "../framework/context.ts";
 import { CliError, EXIT } from "../framework/exit.ts";
+import { NONE } from "../framework/stored-options.ts";
+import { requireConsent } from "../output/consent.ts";
 import { formatBytes, formatCount } from "../output/format.ts";
+import { awaitBegun } from "../output/unfinished.ts";
 import { writeHeaders } from "../records/write-options.ts";
 import { type ConfirmOptions, type Consequences, confirm, showConsequences, YES } from "./home-confirm.ts";
 import { isNewShard, mustHaveShards, reshardingText, untilResharded } from "./resharding.ts";
@@ -135,7 +138,7 @@ function setCommand(): Command {
     .description("create or change a home; options that you omit keep their values")
     .argument("<home>", "the name of the home")
     .option("--regions <list>", "the number of replicas in each region: eu=3,us=2, or eu=all for every node there")
-    .option("--buckets <list>", "the name prefixes of its buckets: eu-,invoices")
+    .option("--buckets <list>", "the name prefixes of its buckets: eu-,invoices, or none")
     .option(
       "--shards <n>",
       "a power of two, about twice the nodes that a region will ever have; 16 by default for a new home. Changing it reshards the home online",
@@ -169,18 +172,27 @@ async function setHome(context: Context, home: string, options: SetOptions): Pro
     return showTrial(context, `home ${home} can ${what}`, preview);
   }
   await confirm(context, trial, options);
+  // Apart from a resharding, a node warns only of backup targets that are shared with other regions.
+  const { fromShards, regionChanges, warnings } = await trial;
+  if (options.regions !== undefined && !fromShards && regionChanges.length === 0 && warnings.length > 0)
+    await requireConsent(options, `backups may take the records of home ${home} out of its regions`);
   const set = await client.json("PUT", path, request, requestOptions);
   if (options.shards !== undefined) mustHaveShards(set, Number(options.shards));
   const waits = set.resharding && options.shards !== undefined && options.wait;
-  const view = waits ? { ...(await untilResharded(context, set)), warnings: set.warnings, waitingFor: [] } : set;
-  out.result(view, () => {
+  const resharded =
+    waits && (await awaitBegun(out, set, `the resharding of home ${home}`, untilResharded(context, set)));
+  const view = resharded ? { ...resharded, warnings: set.warnings, waitingFor: [] } : set;
+  const print = (): void => {
     out.line(
       reshardingText(view) ??
         `home ${view.home} has the buckets ${bucketsText(view)}, in ${view.shards} shards with copies ${regionsText(view)}`,
     );
     noteMovedAway(context, view);
-    if (view.waitingFor.length > 0) out.note(`not ready yet: ${view.waitingFor.join(", ")}`);
-  });
+  };
+  const notReady = view.waitingFor.length > 0 ? `not ready yet: ${view.waitingFor.join(", ")}` : null;
+  if (notReady && !view.resharding) out.partial(view, [`home ${home} is set, but these nodes are ${notReady}`], print);
+  out.result(view, print);
+  if (notReady) out.note(notReady);
 }
 
 function showTrial(context: Context, verdict: string, trial: Consequences & MovedAway): void {
@@ -198,10 +210,12 @@ function requestOf({ regions, buckets, shards, outside, together }: SetOptions):
   return {
     ...(regions !== undefined && { regions: copiesOf(splitList(regions)) }),
     // `home ls` prints a star after each prefix.
-    ...(buckets !== undefined && { buckets: splitList(buckets).map((prefix) => prefix.replace(/\*$/, "")) }),
+    ...(buckets !== undefined && {
+      buckets: splitList(buckets === NONE ? "" : buckets).map((prefix) => prefix.replace(/\*$/, "")),
+    }),
     ...(shards !== undefined && { shards: Number(shards) }),
     ...(outside !== undefined && { outside }),
-    ...(together !== undefined && { together }),
+    ...(together !== undefined && { together: together === NONE ? null : together }),
   };
 }
 

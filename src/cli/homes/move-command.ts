@@ -2,8 +2,8 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { Command } from "commander";
 import type { ResponseOf } from "../../api/http/response-types.ts";
 import { type Context, contextOf, withExamples } from "../framework/context.ts";
-import { CliError, EXIT } from "../framework/exit.ts";
 import { formatCount, formatSpan } from "../output/format.ts";
+import { awaitBegun } from "../output/unfinished.ts";
 import { writeHeaders } from "../records/write-options.ts";
 import { type ConfirmOptions, confirm, showConsequences, YES } from "./home-confirm.ts";
 
@@ -82,9 +82,17 @@ async function startMove(context: Context, bucket: string, options: MoveOptions)
     });
   }
   await confirm(context, preview, options);
-  let move = await client.json("POST", path, { to }, { headers });
-  if (wait) out.note(`the move continues if this command exits; \`starling move cancel ${bucket}\` cancels it`);
-  for (let printed = { what: "", atMs: 0 }; wait && move.phase !== null; move = await client.get(path)) {
+  const begun = await client.json("POST", path, { to }, { headers });
+  const move = wait ? await awaitBegun(out, begun, `the move of bucket ${bucket}`, untilEnded(context, begun)) : begun;
+  const print = (): void => out.line(lineOf(move));
+  if (move.state === "cancelled") out.partial(move, ["the move was cancelled"], print);
+  out.result(move, print);
+}
+
+async function untilEnded({ out, client }: Context, begun: Move): Promise<Move> {
+  out.note(`the move continues if this command exits; \`starling move cancel ${begun.bucket}\` cancels it`);
+  let move = begun;
+  for (let printed = { what: "", atMs: 0 }; move.phase !== null; move = await client.get(pathOf(begun.bucket))) {
     const what = `${move.state} ${move.phase} ${move.waitsFor?.replaceAll(/\d+ ms/g, "")}`;
     if (
       what !== printed.what ||
@@ -95,8 +103,7 @@ async function startMove(context: Context, bucket: string, options: MoveOptions)
     }
     await sleep(POLL_MS);
   }
-  out.result(move, () => out.line(lineOf(move)));
-  if (move.state === "cancelled") throw new CliError(EXIT.failed, "the move was cancelled");
+  return move;
 }
 
 async function showMoves({ out, client }: Context, bucket: string | undefined): Promise<void> {

@@ -1,14 +1,18 @@
 import { randomUUID } from "node:crypto";
 import { Command } from "commander";
+import type { ResponseOf } from "../../api/http/response-types.ts";
 import { formatDuration, parseDurationMs } from "../../runtime/config/units.ts";
 import { serveTrialIssuer, TRIAL_AUDIENCE, TRIAL_WARNING } from "../demo/trial-issuer.ts";
 import { contextOf, outputOf, withExamples } from "../framework/context.ts";
 import { CliError, EXIT } from "../framework/exit.ts";
+import { collect, ifMatch, merged, NONE, retryOnMismatch } from "../framework/stored-options.ts";
+
+type Issuer = ResponseOf<"GET /v1/issuers/{id}">;
 
 interface SetOptions {
-  readonly url: string;
-  readonly audience: readonly string[];
-  readonly role: readonly string[];
+  readonly url?: string;
+  readonly audience?: readonly string[];
+  readonly role?: readonly string[];
   readonly rolesClaim?: string;
   readonly keysUrl?: string;
   readonly skew?: string;
@@ -49,43 +53,67 @@ function listCommand(): Command {
   return withExamples(command, ["all of them", "issuer ls"]);
 }
 
-const collect = (value: string, previous: readonly string[] = []): string[] => [...previous, value];
-
 function setCommand(): Command {
   const command = new Command("set")
-    .description("accept the JWTs of an issuer; this replaces all earlier settings under this name")
+    .description("accept the JWTs of an issuer; omitted options keep their values, and none removes one")
     .argument("<name>", "a short name; its users appear as the authors NAME:sub")
-    .requiredOption("--url <url>", "the exact value of the iss claim in its tokens")
-    .requiredOption(
+    .option("--url <url>", "the exact value of the iss claim in its tokens; required for a new issuer")
+    .option(
       "--audience <aud>",
-      "the aud claim in its tokens for this cluster, or azp=VALUE, or client_id=VALUE; can be repeated",
+      "the aud claim in its tokens for this cluster, or azp=VALUE, or client_id=VALUE; required for a new issuer. Repeat it to list all audiences",
       collect,
     )
-    .requiredOption("--role <role>", "a role for its users; can be repeated", collect)
+    .option("--role <role>", "a role for its users; required for a new issuer. Repeat it to list all roles", collect)
     .option(
       "--roles-claim <claim>",
       "give each user only the roles that this claim names; slug(CLAIM) maps ROLE_USER to role-user",
     )
     .option("--keys-url <url>", "the URL of its keys, if it has no discovery document")
     .option("--skew <duration>", "how far its clock may differ from a node's clock (default: 60s)")
-    .action(async (name: string, { url, audience, role, rolesClaim, keysUrl, skew }: SetOptions, self: Command) => {
+    .action(async (name: string, options: SetOptions, self: Command) => {
       const { out, client } = contextOf(self);
-      const skewMs = skew === undefined ? undefined : parseDurationMs(skew);
-      const request = { url, audiences: audience, roles: role, rolesClaim, keysUrl, skewMs };
-      const previous = (await client.get("/v1/issuers")).issuers.find(({ issuer }) => issuer === name);
-      const response = await client.json("PUT", pathOf(name), request);
+      const response = await retryOnMismatch(async () => {
+        const stored = (await client.get("/v1/issuers")).issuers.find(({ issuer }) => issuer === name);
+        const headers = ifMatch(stored?.version ?? 0);
+        return client.json("PUT", pathOf(name), requestOf(name, options, stored), { headers });
+      });
       const { ids, problem } = response.keys;
-      out.result(response, () => out.line(`users of ${url} are now ${name}:<sub>; keys known: ${ids.length}`));
-      if (previous?.rolesClaim !== undefined && rolesClaim === undefined)
-        out.note(
-          `warning: each user now has all of the roles ${role.join(", ")}. The claim ${previous.rolesClaim} chose among them, but this command replaces all settings: to keep the claim, repeat the command with --roles-claim ${previous.rolesClaim}`,
-        );
+      out.result(response, () => out.line(`users of ${response.url} are now ${name}:<sub>; keys known: ${ids.length}`));
       if (problem !== null) out.note(`the node can't fetch the issuer's keys, and keeps retrying: ${problem}`);
     });
-  return withExamples(command, [
-    "everybody who signs in is a customer",
-    "issuer set shop --url https://login.example.com/ --audience shop --role customer",
-  ]);
+  return withExamples(
+    command,
+    [
+      "everybody who signs in is a customer",
+      "issuer set shop --url https://login.example.com/ --audience shop --role customer",
+    ],
+    ["a second audience; all else stays", "issuer set shop --audience shop --audience mobile"],
+  );
+}
+
+function requestOf(name: string, options: SetOptions, stored: Issuer | undefined): object {
+  const { url = stored?.url, audience: audiences = stored?.audiences, role: roles = stored?.roles } = options;
+  if (url === undefined || !audiences || !roles)
+    throw new CliError(EXIT.usage, `there is no issuer ${name} yet: a new issuer needs --url, --audience and --role`);
+  if (url === NONE || options.audience?.includes(NONE))
+    throw new CliError(
+      EXIT.usage,
+      `an issuer needs a URL and an audience: to remove it, run \`starling issuer rm ${name}\``,
+    );
+  // The old provider's keys could sign tokens in the name of the new one.
+  if (stored?.keysUrl !== undefined && url !== stored.url && options.keysUrl === undefined)
+    throw new CliError(
+      EXIT.usage,
+      `the keys of ${name} come from ${stored.keysUrl}, which may not fit the new URL: add --keys-url URL, or --keys-url none`,
+    );
+  return {
+    url,
+    audiences,
+    roles,
+    rolesClaim: merged(options.rolesClaim, stored?.rolesClaim, String),
+    keysUrl: merged(options.keysUrl, stored?.keysUrl, String),
+    skewMs: merged(options.skew, stored?.skewMs, parseDurationMs),
+  };
 }
 
 function removeCommand(): Command {

@@ -1,13 +1,12 @@
 import { Command } from "commander";
 import type { ResponseOf } from "../../api/http/response-types.ts";
-import { type Context, contextOf, withExamples } from "../framework/context.ts";
-import { CliError, EXIT } from "../framework/exit.ts";
-import type { NodeClient } from "../framework/http-client.ts";
-import { nullColumns, schemaOfKeys, type TypedColumn } from "../framework/schema-fields.ts";
+import { contextOf, withExamples } from "../framework/context.ts";
+import { nullColumns, schemaOfKeys } from "../framework/schema-fields.ts";
+import { collect, conditionFor, ifReadable, retryOnMismatch, unreadable } from "../framework/stored-options.ts";
 import { formatCount } from "../output/format.ts";
 import type { Output } from "../output/output.ts";
 import { writeHeaders } from "../records/write-options.ts";
-import { defaultsFrom, withDefaults } from "./column-defaults.ts";
+import { declarationOf, keysOf, namesEverything, type TableOptions } from "./table-declaration.ts";
 
 type Table = ResponseOf<"GET /v1/tables/{id}">;
 
@@ -21,116 +20,76 @@ export function tableCommand(): Command {
     .addCommand(dropCommand());
 }
 
-interface SetOptions {
-  readonly bucket?: string;
-  readonly prefix?: string;
-  readonly column: readonly string[];
-  readonly default: readonly string[];
-  readonly index: readonly string[];
+interface SetOptions extends TableOptions {
   readonly reason?: string;
 }
 
-const collect = (value: string, previous: readonly string[]): readonly string[] => [...previous, value];
-
 function setCommand(): Command {
   const command = new Command("set")
-    .description("declare or change a table; queries use the old version until the new one is built")
+    .description(
+      "declare or change a table; omitted options keep their values, and none removes one. Queries use the old version until the new one is built",
+    )
     .argument("<table>", "the table's name: a-z, 0-9 and _")
-    .option("--bucket <name>", "the bucket whose records become rows (default: the bucket with the table's name)")
+    .option(
+      "--bucket <name>",
+      "the bucket whose records become rows (for a new table, by default the bucket with the table's name)",
+    )
     .option("--prefix <text>", "only keys that begin with this text")
     .option(
       "--column <name:type=path>",
-      "a column. The type is text (the default), integer, real, boolean or json. The path leads through fields of the value, such as address.city; the default is the column's name, and an empty path means the whole value. Repeat this for each column",
+      "a column. The type is text, integer, real, boolean or json; it is required unless the schema or the stored table has one. The path leads through fields of the value, such as address.city; the default is the column's name, and an empty path means the whole value. Repeat this for each column",
       collect,
-      [],
     )
     .option(
       "--default <name=json>",
-      "a column's value where a record has nothing at its path, such as done=false; null removes it. Other columns keep their defaults. Repeat this for each column",
+      "a column's value where a record has nothing at its path, such as done=false; null removes it. Other columns keep their defaults, unless you add --default none. Repeat this for each column",
       collect,
-      [],
     )
     .option(
       "--index <columns>",
       "an index, which makes searches by these columns fast, such as country,name. Repeat this for each index",
       collect,
-      [],
     )
     .option("--reason <text>", "the reason for the change, which is stored with it")
-    .action(async (table: string, options: SetOptions, self: Command) => {
-      const { out, client } = contextOf(self);
-      const { bucket = table, prefix, reason } = options;
-      const columns = options.column.map(columnFrom);
-      const defaults = defaultsFrom(options.default, columns);
-      const current = await fetchTable(client, table);
-      const declaration = {
-        bucket,
-        ...(prefix !== undefined && { prefix }),
-        columns: withDefaults(columns, defaults, current?.columns ?? []),
-        indexes: options.index.map((index) => index.split(",")),
-      };
-      const headers = writeHeaders({ ...(reason !== undefined && { reason }) });
-      const response = await replaceTable({ out, client }, table, current, declaration, headers);
-      const untyped = options.column.flatMap((column) => /^[^:=]+(?==|$)/.exec(column) ?? []);
-      if (untyped.length > 0)
-        out.note(
-          `columns without a type are text, in which 9 comes after 100: ${untyped.join(", ")}. For numbers and counters, write NAME:integer or NAME:real, and for flags NAME:boolean`,
-        );
-      const schema = await schemaOfKeys(client, bucket, prefix ?? "");
-      for (const warning of nullColumns(schema, declaration.columns)) out.note(warning);
-      out.result(response, () =>
-        out.line(`table ${table} shows the records of ${bucket} (version ${response.version}); it is being built now`),
-      );
-    });
+    .action((table: string, options: SetOptions, self: Command) => setTable(self, table, options));
   return withExamples(
     command,
     [
       "with an index by country",
-      "table set cities --column name --column country --column lat:real --column lng:real --index country,name",
+      "table set cities --column name:text --column country:text --column lat:real --column lng:real --index country,name",
     ],
-    ["from inside the value", "table set orders --column city=address.city --column total:integer"],
+    ["from inside the value", "table set orders --column city:text=address.city --column total:integer"],
     ["with 0 where a record has no total", "table set orders --column total:integer --default total=0"],
   );
 }
 
-/** Null if there is no such table, or if the caller may not read it. */
-function fetchTable(client: NodeClient, table: string): Promise<Table | null> {
-  return client.get(pathOf(table)).catch((error: unknown) => {
-    if (error instanceof CliError && (error.exitCode === EXIT.notFound || error.exitCode === EXIT.refused)) return null;
-    throw error;
-  });
-}
-
-/** Replaces only the version from which the defaults were taken. */
-async function replaceTable(
-  { out, client }: Context,
-  table: string,
-  current: Table | null,
-  declaration: object,
-  headers: Readonly<Record<string, string>>,
-): Promise<ResponseOf<"PUT /v1/tables/{id}">> {
-  const ifMatch = { ...headers, "if-match": `"${current?.version ?? 0}"` };
-  try {
-    return await client.json("PUT", pathOf(table), declaration, { headers: ifMatch });
-  } catch (error) {
-    if (current || !(error instanceof CliError && error.message.includes("version-mismatch"))) throw error;
-  }
-  // The right `policy` is enough to replace a table, but not to read it.
-  const response = await client.json("PUT", pathOf(table), declaration, { headers });
-  out.note(
-    `warning: the old declaration of ${table} could not be read, so its columns now have only the defaults of --default`,
-  );
-  return response;
-}
-
-function columnFrom(text: string): TypedColumn {
-  const [, name = "", type = "text", path] = /^([^:=]+)(?::([^=]*))?(?:=(.*))?$/s.exec(text) ?? [];
-  if (name === "")
-    throw new CliError(
-      EXIT.usage,
-      `${JSON.stringify(text)} is not a valid column: write name, name:type or name:type=path`,
+async function setTable(command: Command, table: string, { reason, ...options }: SetOptions): Promise<void> {
+  const { out, client } = contextOf(command);
+  const isComplete = namesEverything(options);
+  let isUnreadable = false;
+  await retryOnMismatch(async () => {
+    const stored = await ifReadable(client.get(pathOf(table)));
+    isUnreadable = !stored;
+    const keys = keysOf(table, options, stored);
+    // The note about an unknown bucket reads this option.
+    command.setOptionValue("bucket", keys.bucket);
+    const schema = await schemaOfKeys(client, keys.bucket, keys.prefix ?? "");
+    const declaration = declarationOf(keys, options, stored, schema);
+    const headers = {
+      ...writeHeaders({ ...(reason !== undefined && { reason }) }),
+      ...conditionFor(stored?.version ?? null, undefined, isComplete),
+    };
+    const response = await client.json("PUT", pathOf(table), declaration, { headers });
+    for (const warning of nullColumns(schema, declaration.columns)) out.note(warning);
+    out.result(response, () =>
+      out.line(
+        `table ${table} shows the records of ${keys.bucket} (version ${response.version}); it is being built now`,
+      ),
     );
-  return { name, type, path: path === undefined ? [name] : path === "" ? [] : path.split(".") };
+  }).catch((error: unknown) => {
+    const all = "--bucket, --prefix, --column, --index and --default none";
+    throw isUnreadable ? unreadable(error, `table ${table}`, all) : error;
+  });
 }
 
 function listCommand(): Command {

@@ -55,7 +55,7 @@ export interface TableConfiguration {
 
 export interface ColumnConfiguration {
   readonly name: string;
-  /** The default is `text`. */
+  /** Required, unless the schema of the records or the stored table has a type for it. */
   readonly type?: "text" | "integer" | "real" | "boolean" | "json";
   /** The stored names that lead to the value. The default is the column's name. */
   readonly path?: readonly string[];

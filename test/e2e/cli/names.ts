@@ -52,8 +52,8 @@ const CASES: readonly (readonly [line: string, code: number, said: RegExp])[] = 
       "policy history shpo",
       "conflicts ls --bucket shpo",
       "conflicts resolve --all --bucket shpo --take shown",
-      "table set shpo --column a",
-      "table set t --bucket shpo --column a",
+      "table set shpo --column a:text",
+      "table set t --bucket shpo --column a:text",
       "bucket set shpo2 --ttl 1h",
       "history shpo k",
       "hold give-back shpo k",
@@ -133,14 +133,15 @@ test("each command that names a bucket, a region or a home says when it looks th
   expect(naming.filter((command) => !isCovered(command)).map(lineOf)).toEqual([]);
 });
 
-test("without a terminal, a command that takes data out of its region says so and goes on", async () => {
+test("without a terminal, a command that takes data out of its region says so, and needs --yes", async () => {
   const leaves = "will be stored in every region, and no longer only in eu";
   const told = expect.stringContaining(leaves);
   expect(await starling("move eu-shop --to everywhere --dry-run")).toMatchObject({ code: 0, stdout: told });
-  expect(await starling("move eu-shop --to everywhere")).toMatchObject({ code: 0, stderr: told });
+  expect(await starling("move eu-shop --to everywhere")).toMatchObject({ code: 2, stderr: told });
+  expect(await starling("move eu-shop --to everywhere --yes")).toMatchObject({ code: 0, stderr: told });
   expect(await starling("home set eu --buckets x --dry-run")).toMatchObject({ code: 0, stdout: told });
   expect(await starling("home rm eu --dry-run")).toMatchObject({ code: 0, stdout: told });
-  expect(await starling("home rm eu")).toMatchObject({ code: 0, stdout: "home eu is removed\n", stderr: told });
+  expect(await starling("home rm eu --yes")).toMatchObject({ code: 0, stdout: "home eu is removed\n", stderr: told });
 });
 
 test("an empty file doesn't become a text", async () => {

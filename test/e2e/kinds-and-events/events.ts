@@ -14,7 +14,7 @@ import { founded, joined, Site } from "./site.ts";
 type Event = (site: Site) => Promise<Site>;
 
 async function moveAll(site: Site, to: string): Promise<void> {
-  for (const bucket of BUCKETS) await site.run("move", bucket, "--to", to);
+  for (const bucket of BUCKETS) await site.run("move", bucket, "--to", to, "--yes");
 }
 
 /** Makes a backup, loses each bucket in this way, and restores it. */

@@ -85,25 +85,33 @@ interface Draft {
 
 const EMPTY_DRAFT: Draft = { bucket: "", prefix: "", show: "lww", regions: "", settle: false };
 
+/** The form's fields as they are for the stored policy, so that those that the user doesn't edit keep their values. */
+function draftOf(stored: Policy | undefined): Draft {
+  if (!stored) return EMPTY_DRAFT;
+  return { ...EMPTY_DRAFT, show: stored.show, regions: stored.regions?.join(", ") ?? "", settle: !!stored.settle };
+}
+
 /** @param before the policy that applies to these keys now; its consistency levels for writes and reads are kept
  *  @param inherited the policy that applies if these keys have none of their own */
 function policyOf({ show, regions, settle }: Draft, before: Policy | undefined, inherited: Policy | undefined): Policy {
   const { w, r } = before ?? {};
   const levels = { ...(w !== undefined && { w }), ...(r !== undefined && { r }) };
   const more = { ...(settle && show !== "siblings" && { settle }), ...levels };
-  if (show === REMOVE_POLICY[0]) return inherited ?? { show: "lww" };
+  if (show === REMOVE_POLICY[0]) return inherited ?? { show: "lww", ...levels };
   if (show !== "region-order") return { show, ...more };
   return { show, regions: regions.split(/[\s,]+/).filter((region) => region !== ""), ...more };
 }
 
 /** The form for a policy. Before it can be set, it is tried on the open conflicts and on those of the journal. */
 function Change({ policies, again }: { policies: readonly Set[]; again: () => void }) {
-  const [draft, setDraft] = useState(EMPTY_DRAFT);
+  const [edits, setEdits] = useState<Partial<Draft>>({});
   const [reason, setReason] = useState("");
-  const [tried, setTried] = useState<{ of: string; result: Simulation }>();
+  const [tried, setTried] = useState<{ of: string; result: Simulation; version: number }>();
   const [message, setMessage] = useState("");
-  const { bucket, prefix } = draft;
-  const before = policies.find((entry) => entry.bucket === bucket && (entry.prefix ?? "") === prefix)?.policy;
+  const { bucket = "", prefix = "" } = edits;
+  const stored = policies.find((entry) => entry.bucket === bucket && (entry.prefix ?? "") === prefix);
+  const before = stored?.policy;
+  const draft = { ...draftOf(before ?? undefined), ...edits };
   const [inherited] = policies
     .filter(
       (entry) => entry.bucket === bucket && (entry.prefix ?? "") !== prefix && prefix.startsWith(entry.prefix ?? ""),
@@ -112,7 +120,7 @@ function Change({ policies, again }: { policies: readonly Set[]; again: () => vo
   const body = policyOf(draft, before ?? undefined, inherited?.policy ?? undefined);
   const query = prefix === "" ? "" : (`?prefix=${encodeURIComponent(prefix)}` as const);
   const path = `/v1/policies/${encodeURIComponent(bucket)}` as const;
-  const of = JSON.stringify(draft);
+  const of = JSON.stringify([draft, stored?.version]);
   const run = async (action: () => Promise<void>): Promise<void> => {
     setMessage("");
     try {
@@ -124,10 +132,15 @@ function Change({ policies, again }: { policies: readonly Set[]; again: () => vo
   };
   const simulate = async (): Promise<void> => {
     const { w: _, r: __, ...shown } = body;
-    setTried({ of, result: await send("POST", `${path}/simulate${query}`, shown) });
+    // The list omits a policy that was removed, but that still has a version.
+    const current = await send("GET", `${path}${query}`, undefined);
+    const version = stored?.version ?? (current.isDefault ? current.version : 0);
+    setTried({ of, version, result: await send("POST", `${path}/simulate${query}`, shown) });
   };
   const set = async (): Promise<void> => {
-    await send(draft.show === REMOVE_POLICY[0] ? "DELETE" : "PUT", `${path}${query}`, body, reason);
+    // The form doesn't show the consistency levels, so they must outlast the policy.
+    const removes = draft.show === REMOVE_POLICY[0] && (before?.w ?? before?.r) === undefined;
+    await send(removes ? "DELETE" : "PUT", `${path}${query}`, body, reason, tried?.version);
     setTried(undefined);
     setMessage("The policy is set. The other nodes use it as soon as they receive it.");
     again();
@@ -136,7 +149,7 @@ function Change({ policies, again }: { policies: readonly Set[]; again: () => vo
   return (
     <form class="decision" aria-labelledby="change" onSubmit={(event) => event.preventDefault()}>
       <h2 id="change">Set a policy</h2>
-      <Fields draft={draft} canTakeBack={before !== undefined} change={(part) => setDraft({ ...draft, ...part })} />
+      <Fields draft={draft} canTakeBack={before !== undefined} change={(part) => setEdits({ ...edits, ...part })} />
       <div class="row">
         <Field label="Reason" value={reason} onInput={setReason} />
         <button type="submit" disabled={bucket === ""} onClick={() => run(simulate)}>
