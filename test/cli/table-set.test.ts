@@ -66,7 +66,7 @@ test("table set doesn't undo a change of the defaults that it hasn't read", asyn
   const headers = { "content-type": "application/json", authorization: `Bearer ${operator.token}` };
   operator.onRequest = (method, path) =>
     method === "PUT" && operator.request(method, path, JSON.stringify({ bucket: "tasks", columns }), headers);
-  expect((await operator.run(...SET.split(" "))).err).toContain("version-mismatch");
+  await expect(operator.must(`${SET}:text`)).rejects.toThrow("version-mismatch");
   expect(defaultsOf(operator)).toEqual(["true"]);
 });
 
