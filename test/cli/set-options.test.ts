@@ -188,3 +188,9 @@ test("issuer set doesn't keep the URL of the keys for another provider", async (
   await expect(operator.must("issuer set a --url https://b.example/")).rejects.toThrow("--keys-url none");
   await operator.must("issuer set a --url https://b.example/ --keys-url none");
 });
+
+test("config text set accepts JSON with a byte order mark", async () => {
+  const operator = await start();
+  await operator.must(`config text set access ${fileWith("\ufeff{}", "access.json")}`);
+  expect(await operator.must("config text get access")).toBe("{}");
+});

@@ -1,5 +1,6 @@
 import { Command, Option } from "commander";
 import type { ResponseOf } from "../../api/http/response-types.ts";
+import { withoutBom } from "../../core/kernel/text-encoding.ts";
 import { contextOf, withExamples } from "../framework/context.ts";
 import { CliError, EXIT } from "../framework/exit.ts";
 import type { NodeClient } from "../framework/http-client.ts";
@@ -137,12 +138,14 @@ async function putText(
     const list = isComplete ? null : await ifReadable(client.get(ALL));
     isUnreadable = !isComplete && !list;
     const stored = list?.texts.find((text) => text.name === name && text.format);
+    const format = merged(options.format, stored?.format, String) ?? formatOfFile;
     const headers = {
-      "content-type": `application/${merged(options.format, stored?.format, String) ?? formatOfFile}`,
+      "content-type": `application/${format}`,
       ...conditionOf(options),
       ...conditionFor(stored?.version ?? null, options.ifVersion, isComplete),
     };
-    const response = await client.request("PUT", pathOf(name), { body, headers });
+    const text = format === "json" ? withoutBom(body) : body;
+    const response = await client.request("PUT", pathOf(name), { body: text, headers });
     return (await response.json()) as ResponseOf<"PUT /v1/config/texts/{id}">;
   }).catch((error: unknown) => {
     throw isUnreadable ? unreadable(error, `text ${name}`, "its options (--format)") : error;
