@@ -28,6 +28,7 @@ function copyOfFixture(): string {
 
 interface BackedUp {
   readonly url: string;
+  readonly place: string;
   /** Restores the bucket `shop`. */
   restore(...more: string[]): Promise<Run>;
 }
@@ -44,6 +45,7 @@ async function backedUpNode(): Promise<BackedUp> {
   expect(await starlingWith(env, ["backup", "now", "--to", place], ANSWER_MS)).toMatchObject({ code: 0 });
   return {
     url,
+    place,
     restore: async (...more) => runOf(await restoreInProcess(env, ["--from", place, "--bucket", "shop", ...more])),
   };
 }
@@ -117,8 +119,9 @@ export const BACKUPS: Rows = {
         return restore("--at", new Date().toISOString(), "--json");
       },
       async "--into names a time after the newest backup"() {
-        const into = ["--into", join(tempFolder(), "data"), "--at", "2026-12-22T13:30:00Z"];
-        return runOf(await restoreInProcess({}, ["--from", copyOfFixture(), ...into, "--json"]));
+        const { place } = await backedUpNode();
+        const into = ["--into", join(tempFolder(), "data"), "--at", new Date().toISOString()];
+        return runOf(await restoreInProcess({}, ["--from", place, ...into, "--json"]));
       },
     },
   },
