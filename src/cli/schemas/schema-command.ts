@@ -109,16 +109,15 @@ function headersOf({ ifVersion, reason }: Condition): Record<string, string> {
   };
 }
 
-function readSchema(file: string): Uint8Array {
+async function readSchema(file: string): Promise<Uint8Array> {
   const source = file === "-" ? 0 : file;
   const contents = bytesIfThere(source);
   if (contents === null) throw new CliError(EXIT.usage, `there is no file ${file}`);
   const { bytes } = fileValue(source, contents, JSON_TYPE);
-  if (new TextDecoder().decode(bytes).trim() === "")
-    throw new CliError(
-      EXIT.usage,
-      `${file === "-" ? "standard input" : file} is empty, but must contain a JSON Schema`,
-    );
+  const [name, text] = [file === "-" ? "standard input" : file, new TextDecoder().decode(bytes)];
+  if (text.trim() === "") throw new CliError(EXIT.usage, `${name} is empty, but must contain a JSON Schema`);
+  // A node refuses the same texts, but doesn't name the line.
+  (await import("../apply/yaml-text.ts")).parseText(name, text, true);
   return bytes;
 }
 
@@ -130,7 +129,7 @@ function setCommand(): Command {
     .option("--dry-run", "change nothing, and list the stored records that would be invalid, as `schema try` does")
     .action(async (text: string, file: string, options: Condition & { dryRun?: boolean }, self: Command) => {
       const { out, client } = contextOf(self);
-      const [place, body] = [placeOf(text), readSchema(file)];
+      const [place, body] = [placeOf(text), await readSchema(file)];
       if (options.dryRun) {
         if (options.ifVersion !== undefined) await mustHaveVersion(client, place, options.ifVersion);
         return trySchema(self, place, body, LIMIT[2]);
@@ -161,8 +160,8 @@ function tryCommand(): Command {
     .argument(...PLACE)
     .argument(...FILE)
     .option(...LIMIT)
-    .action((text: string, file: string, { limit }: { limit: string }, self: Command) =>
-      trySchema(self, placeOf(text), readSchema(file), limit),
+    .action(async (text: string, file: string, { limit }: { limit: string }, self: Command) =>
+      trySchema(self, placeOf(text), await readSchema(file), limit),
     );
   return withExamples(command, ["before it is set", "schema try app/task/ task.json"]);
 }

@@ -17,24 +17,18 @@ async function checkJson(text: string): Promise<void> {
   try {
     parseJson(text);
   } catch (error) {
+    // Text that is nested too deeply must not reach the recursive parser below.
     if (!(error instanceof InputError) || error.slug !== "bad-json") throw error;
-    // Not all versions of Node.js say where the fault is.
-    const { parse } = await import("lossless-json");
-    throw syntaxError(
-      "JSON",
-      error.message,
-      findErrorPosition(text, () => parse(text)),
-    );
   }
-}
-
-function findErrorPosition(text: string, parse: () => unknown): Position {
+  // Unlike JSON.parse, this parser always names the position, and refuses a key that has two values.
+  const { parse } = await import("lossless-json");
   try {
-    parse();
+    parse(text);
   } catch (error) {
-    return positionAt(text, Number(/ position (\d+)/.exec(String(error))?.[1] ?? text.length));
+    if (!(error instanceof SyntaxError)) throw error;
+    const [, why = error.message, offset = text.length] = /^(.*) at position (\d+)$/s.exec(error.message) ?? [];
+    throw syntaxError("JSON", `this is not JSON: ${why}`, positionAt(text, Number(offset)));
   }
-  return positionAt(text, text.length);
 }
 
 interface Position {
