@@ -33,7 +33,7 @@ test("a running node takes over its changed file, by command and by SIGHUP; a wr
   writeFileSync(file, changed);
   const { code, stdout } = await reload("--json");
   expect([code, JSON.parse(stdout)]).toEqual([
-    0,
+    1,
     {
       node: "eu",
       changed: [
@@ -41,6 +41,7 @@ test("a running node takes over its changed file, by command and by SIGHUP; a wr
         { name: "limits.value_bytes", before: "1KiB", after: "4KiB" },
       ],
       waiting: [{ name: "node.zone", before: "", after: "b" }],
+      incomplete: [expect.stringContaining("node.zone keeps its old value")],
     },
   ]);
   expect([await write(2_000), await write(10, origin)]).toEqual([204, 204]);

@@ -8,7 +8,7 @@ type Changed = ResponseOf<"POST /v1/reload">["changed"][number];
 export function reloadCommand(): Command {
   const command = new Command("reload")
     .description(
-      "make a running node read its configuration file again; prints which new values apply now, and which ones need a restart",
+      "make a running node read its configuration file again; prints which new values apply now, and which ones need a restart (exit code 1)",
     )
     .action(async (_options, self: Command) => {
       const { out, client } = contextOf(self);
@@ -16,13 +16,17 @@ export function reloadCommand(): Command {
       const { node, changed, waiting } = response;
       const rows = (list: readonly Changed[], appliesWhen: string): string[][] =>
         list.map(({ name, before, after }) => [name, before || "none", after || "none", appliesWhen]);
-      out.result(response, () => {
-        if (changed.length + waiting.length === 0) return out.line(`${node} has these settings already`);
-        out.table(
-          ["setting", "before", "after", "holds"],
-          [...rows(changed, "now"), ...rows(waiting, "after a restart")],
-        );
-      });
+      const show = (): void => {
+        if (changed.length + waiting.length === 0) out.line(`${node} has these settings already`);
+        else
+          out.table(
+            ["setting", "before", "after", "holds"],
+            [...rows(changed, "now"), ...rows(waiting, "after a restart")],
+          );
+      };
+      const missing = waiting.map(({ name }) => `${name} keeps its old value: restart ${node} to apply the new one`);
+      if (missing.length > 0) out.partial(response, missing, show);
+      out.result(response, show);
     });
   return withExamples(
     command,

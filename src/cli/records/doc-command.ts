@@ -229,11 +229,19 @@ function undoCommand(): Command {
       const before = await client.get(documentPath(bucket, key, "", {}));
       const path = documentPath(bucket, key, "/undo", { dryRun: dryRun ? "true" : undefined });
       const response = await client.json("POST", path, body);
-      out.result(response, () => {
+      const show = (): void => {
         showChange(out, textOf(before), textOf(response.shown));
         const edits = `${formatCount(response.edits)} edits of ${preview(author)} from ${response.from} to ${response.to}`;
         out.note(dryRun ? `${edits} would be undone: to do it, run this without --dry-run` : `${edits} undone`);
-      });
+      };
+      // The node shortens the period to the history that it has.
+      if (Date.parse(response.from) > Date.parse(body.from ?? ""))
+        out.partial(
+          response,
+          [`edits before ${response.from} can't be undone: their authors are no longer known`],
+          show,
+        );
+      out.result(response, show);
     });
   return withExamples(
     command,

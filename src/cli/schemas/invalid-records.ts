@@ -52,30 +52,31 @@ export async function findInvalid(
 
 /** Prints the invalid records. Throws unless all records were checked and are valid, so that a script can stop. */
 export function report(out: Output, scan: ScanResult): void {
-  const { invalid, checked, complete, missing, leftOut } = scan;
-  out.result(scan, () => {
+  const { invalid, checked, complete } = scan;
+  const show = (): void => {
     if (invalid.length > 0)
       out.table(
         ["bucket", "key", "schema", "why"],
         invalid.map(({ bucket, key, schema, detail }) => [bucket, key, schema, detail]),
       );
     else out.line(`${records(checked)} checked, none is invalid`);
-  });
-  noteUnchecked(out, scan);
-  if (invalid.length > 0) {
-    const more = complete ? "" : "; a larger --limit checks the others";
-    throw new CliError(EXIT.failed, `${records(checked)} checked, ${formatCount(invalid.length)} invalid${more}`);
-  }
-  if (missing || leftOut) throw new CliError(EXIT.unavailable, "not all records could be checked");
+  };
+  const summary = `${records(checked)} checked, ${formatCount(invalid.length)} invalid`;
+  const gaps = [...uncheckedOf(scan), ...(complete ? [] : [`${summary}; a larger --limit checks the others`])];
+  if (gaps.length > 0) out.partial(scan, gaps, show, invalid.length > 0 ? EXIT.failed : EXIT.unavailable);
+  out.result(scan, show);
+  if (invalid.length > 0) throw new CliError(EXIT.failed, summary);
 }
 
 function records(count: number): string {
   return count === 1 ? "1 record" : `${formatCount(count)} records`;
 }
 
-function noteUnchecked(out: Output, { missing, leftOut }: ScanResult): void {
-  if (missing) out.note(`the records of shard ${missing.join(", ")} were not checked: no holder responds`);
-  if (leftOut) out.note(`the records of home ${leftOut.join(", ")} were not checked: use a node in its regions`);
+function uncheckedOf({ missing, leftOut }: ScanResult): string[] {
+  return [
+    ...(missing ? [`the records of shard ${missing.join(", ")} were not checked: no holder responds`] : []),
+    ...(leftOut ? [`the records of home ${leftOut.join(", ")} were not checked: use a node in its regions`] : []),
+  ];
 }
 
 // ---- invalid records in the list of conflicts
@@ -110,5 +111,5 @@ export function noteInvalid(out: Output, scan: ScanResult): void {
     out.note(`${out.color.yellow("invalid")}  ${bucket}/${key}: ${detail} (schema ${schema})`);
   if (!scan.complete)
     out.note(`only ${records(scan.checked)} were checked against their schemas: run \`starling schema invalid\``);
-  noteUnchecked(out, scan);
+  for (const gap of uncheckedOf(scan)) out.note(gap);
 }

@@ -6,7 +6,7 @@ import type { Report } from "../../api/hkp/uploads.ts";
 import { InputError } from "../../core/kernel/assert.ts";
 import { concatBytes } from "../../core/kernel/bytes.ts";
 import { contextOf, DEFAULT_NODE, withExamples } from "../framework/context.ts";
-import { CliError, EXIT } from "../framework/exit.ts";
+import { CliError, EXIT, type ExitCode } from "../framework/exit.ts";
 import { keyPath, type NodeClient } from "../framework/http-client.ts";
 import { bytesIfThere } from "../framework/text-file.ts";
 import { preview } from "../output/output.ts";
@@ -36,30 +36,48 @@ function importCommand(): Command {
       const { out, client } = contextOf(self);
       const server = client.at(keyServerUrl(client.url, keyserver));
       const total = { inserted: 0, updated: 0, unchanged: 0, refused: 0 };
-      for (const file of files) {
-        let offset = 0;
-        for (const certificates of readUploads(file)) {
-          const report = await upload(server, concatBytes(certificates));
-          for (const name of ["inserted", "updated", "unchanged", "refused"] as const)
-            total[name] += report[name].length;
-          for (const { certificate, detail } of report.refused)
-            out.note(`${file}: certificate ${offset + certificate}: ${preview(detail, 300)}`);
-          offset += certificates.length;
-        }
-      }
-      out.result(total, () =>
+      const { missing, exitCode } = await importFiles(server, files, total);
+      const show = (): void =>
         out.line(
           Object.entries(total)
             .map(([name, count]) => `${count} ${name}`)
             .join(", "),
-        ),
-      );
-      if (total.refused > 0) throw new CliError(EXIT.refused, "some certificates were refused; all others are stored");
+        );
+      if (missing.length > 0) out.partial(total, missing, show, exitCode);
+      out.result(total, show);
     });
   return withExamples(command, [
     "the keys of Debian's developers",
     "pgp import /usr/share/keyrings/debian-keyring.gpg",
   ]);
+}
+
+const OUTCOMES = ["inserted", "updated", "unchanged", "refused"] as const;
+
+/** Adds the certificates to `total`, and returns a sentence for each part that is not stored. Stops at the first failure. */
+async function importFiles(
+  server: NodeClient,
+  files: readonly string[],
+  total: Record<(typeof OUTCOMES)[number], number>,
+): Promise<{ readonly missing: string[]; readonly exitCode: ExitCode }> {
+  const missing: string[] = [];
+  for (const [at, file] of files.entries()) {
+    let offset = 0;
+    try {
+      for (const certificates of readUploads(file)) {
+        const report = await upload(server, concatBytes(certificates));
+        for (const name of OUTCOMES) total[name] += report[name].length;
+        for (const { certificate, detail } of report.refused)
+          missing.push(`${file}: certificate ${offset + certificate} was refused: ${preview(detail, 300)}`);
+        offset += certificates.length;
+      }
+    } catch (error) {
+      if (!(error instanceof CliError) || at + offset === 0) throw error;
+      const left = [`${file} from certificate ${offset + 1} on`, ...files.slice(at + 1)];
+      return { missing: [...missing, ...error.lines, `not imported: ${left.join(", ")}`], exitCode: error.exitCode };
+    }
+  }
+  return { missing, exitCode: EXIT.refused };
 }
 
 /** Where an upload and the caller's token go. The default key server belongs to the default node. If the user has named
