@@ -2,7 +2,7 @@ import { Command } from "commander";
 import { contextOf, withExamples } from "../framework/context.ts";
 import { refuseTogether } from "../framework/exclusive-options.ts";
 import { CliError, EXIT } from "../framework/exit.ts";
-import { YES } from "../homes/home-confirm.ts";
+import { YES } from "../output/consent.ts";
 import type { ApplyOptions } from "./apply-file.ts";
 import { findFile, USUAL_NAMES } from "./find-file.ts";
 
@@ -20,6 +20,7 @@ export function applyCommand(): Command {
     )
     .option("--prune", "also remove the configuration that the file doesn't declare; records are never deleted")
     .option("--allow-breaking", "also apply changes of schemas that refuse edits of old devices, or of stored records")
+    .option("--as-written", "accept new rights and columns that look like mistakes, such as a * in a key pattern")
     .option(...YES)
     .option("--reason <text>", "the reason for the changes, which is stored with each of them")
     .action(async (named: string | undefined, options: ApplyOptions, self: Command) => {
@@ -31,7 +32,7 @@ export function applyCommand(): Command {
         );
       await (await import("./apply-file.ts")).applyFile(contextOf(self), file, options);
     });
-  refuseTogether(command, ["check"], ["dryRun", "allowBreaking", "yes", "reason"]);
+  refuseTogether(command, ["check"], ["dryRun", "allowBreaking", "asWritten", "yes", "reason"]);
   return withExamples(
     command,
     ["the file of this folder", "apply"],

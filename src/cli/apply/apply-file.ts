@@ -1,31 +1,32 @@
 import type { Context } from "../framework/context.ts";
 import { CliError, EXIT } from "../framework/exit.ts";
-import { type ConfirmOptions, confirm } from "../homes/home-confirm.ts";
+import { type Consent, requireConsent } from "../output/consent.ts";
 import { carryOut } from "./carry-out.ts";
 import { itemsOf } from "./check-configuration.ts";
-import { checkPlan, planFor } from "./check-plan.ts";
+import { checkPlan, planFor, type Tolerance } from "./check-plan.ts";
 import { devItemsOf } from "./dev-items.ts";
 import { countText, showPlan, viewOf } from "./differences.ts";
 import { ofKind } from "./items.ts";
+import { lossesOf } from "./losses.ts";
 import { readCluster } from "./read-cluster.ts";
 import { inFile, readFile, textInFile } from "./read-file.ts";
 
 // What `starling apply` does: it reads the file and the cluster, shows the plan, checks it, and carries it out.
 
-export interface ApplyOptions extends ConfirmOptions {
+export interface ApplyOptions extends Consent, Tolerance {
+  readonly dryRun?: boolean;
   readonly check?: boolean;
   readonly prune?: boolean;
-  readonly allowBreaking?: boolean;
   readonly reason?: string;
 }
 
 export async function applyFile(context: Context, name: string, options: ApplyOptions): Promise<void> {
   const { out, client } = context;
-  const { check = false, dryRun = false, prune = false, allowBreaking = false, reason } = options;
+  const { check = false, dryRun = false, prune = false, reason } = options;
   const file = await readFile(name);
   await inFile(file, async () => {
-    const declared = itemsOf(file.configuration);
     const cluster = await readCluster(client);
+    const declared = itemsOf(file.configuration, cluster.items);
     const trial = ofKind(cluster.items, "issuer").find(({ isOfDev }) => isOfDev);
     const isReplaced = trial !== undefined && ofKind(declared, "issuer").length > 0;
     if (isReplaced) out.note("this is a dev cluster, so its trial issuer stands in for the declared issuers");
@@ -40,11 +41,18 @@ export async function applyFile(context: Context, name: string, options: ApplyOp
       out.result({ file: name, applied: false, ...view }, () => {});
       throw new CliError(EXIT.failed, `the cluster differs from ${name} by ${countText(view)}`);
     }
-    const { steps, warnings, regionChanges } = await checkPlan(client, cluster, plan, allowBreaking);
+    const { steps, warnings, regionChanges } = await checkPlan(client, cluster, plan, options);
     for (const warning of warnings) out.note(`warning: ${textInFile(file, warning)}`);
-    await confirm(context, Promise.resolve({ regionChanges }), { yes: options.yes === true || dryRun });
+    const effects = [...regionChanges, ...(await lossesOf(client, plan))];
+    for (const line of effects) out.note(line);
     if (dryRun) return report(false, `${countText(view)} can be applied; nothing was changed`);
-    await carryOut(context, steps, { state: cluster.state, reason });
+    if (effects.length > 0) await requireConsent(options, "these changes remove data, or change its regions");
+    try {
+      await carryOut(context, steps, { state: cluster.state, reason });
+    } catch (error) {
+      if (!(error instanceof CliError)) throw error;
+      out.partial({ file: name, applied: false, ...view }, error.lines, () => {}, error.exitCode);
+    }
     report(true, `applied ${countText(view)}`);
   });
 }

@@ -30,12 +30,11 @@ export async function applyToDev(
   configuration: unknown,
   options: { readonly allowBreaking: boolean },
 ): Promise<DevResult> {
-  const declared = itemsOf(configuration);
   const client = new NodeClient(plan.nodes[0]?.url ?? "");
   const cluster = await readCluster(client);
-  const dev = devItemsOf(declared, issuerUrl, cluster.state);
+  const dev = devItemsOf(itemsOf(configuration, cluster.items), issuerUrl, cluster.state);
   const changes = planFor(dev.items, cluster, true);
-  const { steps, warnings } = await checkPlan(client, cluster, changes, options.allowBreaking);
+  const { steps, warnings } = await checkPlan(client, cluster, changes, { ...options, asWritten: true });
   await carryOut({ client, out: new Output({ json: false, out: process.stderr }) }, steps, { state: cluster.state });
   const { version } = await readView(client);
   await Promise.all(plan.nodes.map(({ id, url }) => untilVersion(client.at(url), id, version)));

@@ -22,7 +22,8 @@ import { BUILT_IN } from "../../security/auth/built-in-roles.ts";
 import { CliError } from "../framework/exit.ts";
 import { copiesOf } from "../homes/home-command.ts";
 import { rateOf } from "../security/limits-command.ts";
-import type { Item, Kind, Values } from "./items.ts";
+import { COLUMN_TYPES, knownType } from "../sql/column-types.ts";
+import { type Item, type Kind, ofKind, schemaIn, type Values } from "./items.ts";
 import { hasMembers, type Members, plainData } from "./json-values.ts";
 import { type Mistake, type Path, refuseMistakes } from "./mistakes.ts";
 
@@ -122,7 +123,9 @@ const issuer = only({
 
 const column = only({
   name: z.string(),
-  type: z.unknown().optional(),
+  type: z.string({
+    error: `a column needs a type, unless the schema or the stored table has one: add ${COLUMN_TYPES}`,
+  }),
   path: z.unknown().optional(),
   default: z.unknown().optional(),
 });
@@ -135,7 +138,7 @@ const table = only({
   .transform(({ prefix, columns, ...others }): unknown => ({
     ...others,
     ...(prefix && { prefix }),
-    columns: columns.map((given) => ({ type: "text", path: [given.name], ...given })),
+    columns: columns.map((given) => ({ path: [given.name], ...given })),
   }))
   .pipe(tableRequestSchema)
   .transform(declarationOf);
@@ -201,8 +204,9 @@ const SECTIONS = {
 const PARTS_OF_BUCKET = { schemas: "schema", policies: "policy" } as const;
 const sections = only(Object.fromEntries(Object.keys(SECTIONS).map((section) => [section, entries])));
 
-/** Throws a ConfigurationError with all mistakes that it finds. */
-export function itemsOf(configuration: unknown): Item[] {
+/** Throws a ConfigurationError with all mistakes that it finds.
+ *  @param stored the cluster's items, which may have the types of columns */
+export function itemsOf(configuration: unknown, stored: readonly Item[] = []): Item[] {
   const data = plainData(configuration);
   const items: Item[] = [];
   const mistakes: Mistake[] = [];
@@ -231,11 +235,24 @@ export function itemsOf(configuration: unknown): Item[] {
   for (const [section, [kind, names]] of Object.entries(SECTIONS))
     for (const [name, given] of entriesAt(data, section)) {
       parsed(names, name, [section, name]);
-      add({ kind, name }, given, [section, name]);
+      add({ kind, name }, kind === "table" ? withColumnTypes(name, given, items, stored) : given, [section, name]);
       if (kind === "bucket") addParts(name, given);
     }
   refuseMistakes(mistakes);
   return items;
+}
+
+/** Gives each column without a type the one that the stored table or the schema has. */
+function withColumnTypes(name: string, given: unknown, declared: readonly Item[], stored: readonly Item[]): unknown {
+  if (!hasMembers(given) || !Array.isArray(given.columns)) return given;
+  const old = ofKind(stored, "table").find((item) => item.name === name && item.value.bucket === given.bucket);
+  const schema = schemaIn([...stored, ...declared], String(given.bucket), String(given.prefix ?? ""));
+  const columns = given.columns.map((column: unknown) => {
+    if (!hasMembers(column) || column.type !== undefined) return column;
+    const path = [column.path ?? column.name].flat().map(String);
+    return { ...column, type: knownType({ name: String(column.name), path }, old?.value.columns ?? [], schema) };
+  });
+  return { ...given, columns };
 }
 
 function entriesAt(parent: unknown, member: string): [string, unknown][] {

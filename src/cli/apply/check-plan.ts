@@ -9,7 +9,7 @@ import { type Plan, planOf } from "./plan.ts";
 import type { Cluster } from "./read-cluster.ts";
 import { type Step, stepsOf } from "./steps.ts";
 import { trySteps } from "./trial.ts";
-import { warningsOf } from "./warnings.ts";
+import { droppedClaims, flawsOf, warningsOf } from "./warnings.ts";
 
 // Everything that happens before the first change: the plan for a cluster, and all checks of that plan.
 
@@ -17,6 +17,14 @@ export interface CheckedPlan {
   readonly steps: readonly Step[];
   readonly warnings: readonly Mistake[];
   readonly regionChanges: string[];
+}
+
+/** Each option turns a kind of mistake into a warning. */
+export interface Tolerance {
+  /** Changes of schemas that would refuse old edits. */
+  readonly allowBreaking?: boolean;
+  /** Rights, prefixes and columns that probably don't have their intended effect. */
+  readonly asWritten?: boolean;
 }
 
 export function planFor(declared: readonly Item[], { items, state }: Cluster, prune: boolean): Plan {
@@ -27,19 +35,22 @@ export function planFor(declared: readonly Item[], { items, state }: Cluster, pr
   return planOf(named, items, prune);
 }
 
-/** Changes nothing. Rejects with a ConfigurationError if some step would be refused.
- *  @param allowBreaking turns the schema changes that would refuse old edits from mistakes into warnings */
+/** Changes nothing. Rejects with a ConfigurationError if some step would be refused. */
 export async function checkPlan(
   client: NodeClient,
   cluster: Cluster,
   plan: Plan,
-  allowBreaking: boolean,
+  { allowBreaking = false, asWritten = false }: Tolerance,
 ): Promise<CheckedPlan> {
   const steps = stepsOf(plan);
   const { mistakes, warnings, regionChanges } = await checkAtNode(client, cluster, steps);
   // Where both find a mistake, the node knows more.
   const refused = new Set(mistakes.map(({ path }) => placeText(path)));
   refuseMistakes([...mistakes, ...trySteps(cluster.state, steps).filter(({ path }) => !refused.has(placeText(path)))]);
+  refuseMistakes(droppedClaims(plan));
+  const flaws = await flawsOf(plan);
+  if (flaws.length > 0 && !asWritten)
+    throw new ConfigurationError([...flaws, { path: [], problem: "correct this, or add --as-written" }]);
   const breaking = breakingChanges(plan);
   if (breaking.length > 0 && !allowBreaking) {
     const problem =
@@ -50,5 +61,5 @@ export async function checkPlan(
     path,
     problem: `this breaks old devices and stored records: ${problem}`,
   }));
-  return { steps, regionChanges, warnings: [...allowed, ...warnings, ...(await warningsOf(plan, cluster))] };
+  return { steps, regionChanges, warnings: [...allowed, ...flaws, ...warnings, ...warningsOf(plan, cluster)] };
 }

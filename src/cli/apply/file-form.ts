@@ -54,7 +54,7 @@ const FORMS: { readonly [K in Kind]: (value: Values[K]) => unknown } = {
       prefix,
       columns: columns.map(({ name, type, path, default: value }) => ({
         name,
-        type: unless(type, "text"),
+        type,
         path: unless(path, [name]),
         default: value,
       })),

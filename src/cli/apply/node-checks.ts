@@ -2,6 +2,7 @@ import { levelOf } from "../../core/kernel/consistency-levels.ts";
 import { ProblemError } from "../../core/kernel/problem-error.ts";
 import { ownersOf } from "../../core/metadata/state.ts";
 import { isMet, type Placed } from "../../replica/types/write-levels.ts";
+import { whyIssuerChangeIsRefused } from "../../security/auth/issuer-changes.ts";
 import type { Principal, Verb } from "../../security/auth/principal.ts";
 import { exactText } from "../framework/exact-json.ts";
 import { CliError, EXIT } from "../framework/exit.ts";
@@ -30,6 +31,7 @@ export async function checkAtNode(client: NodeClient, cluster: Cluster, steps: r
     steps.flatMap((step) => missingRights(cluster.caller, step)),
     EXIT.refused,
   );
+  refuseMistakes(refusedIssuerChanges(cluster, steps), EXIT.refused);
   const findings: Findings = { mistakes: [], warnings: [], regionChanges: [] };
   for (const step of steps) {
     const path = pathOf(step);
@@ -43,6 +45,22 @@ export async function checkAtNode(client: NodeClient, cluster: Cluster, steps: r
     }
   }
   return findings;
+}
+
+/** The first change of the issuers that would lock the caller out, or open the cluster. */
+function refusedIssuerChanges({ auto, state }: Cluster, steps: readonly Step[]): Mistake[] {
+  if (!auto) return [];
+  const issuers = new Set(state.issuers.keys());
+  for (const step of steps.filter(({ kind }) => kind === "issuer")) {
+    const problem = whyIssuerChangeIsRefused(
+      issuers,
+      { issuer: step.name, isRemoval: !step.after },
+      auto.hasAdminToken,
+    );
+    if (problem !== null) return [{ path: pathOf(step), problem }];
+    issuers[step.after ? "add" : "delete"](step.name);
+  }
+  return [];
 }
 
 function missingRights(caller: Principal, step: Step): Mistake[] {

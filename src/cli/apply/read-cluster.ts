@@ -24,6 +24,8 @@ export interface Cluster {
   /** The control plane's state as far as clients can see it: enough to try the commands that set items, and no others. */
   readonly state: ControlState;
   readonly caller: Principal;
+  /** Set if the node's `security.clients` is `auto`. */
+  readonly auto?: { readonly hasAdminToken: boolean } | undefined;
 }
 
 type View = ResponseOf<"GET /v1/config">;
@@ -36,7 +38,7 @@ export function readView(client: NodeClient): Promise<View> {
 
 export async function readCluster(client: NodeClient): Promise<Cluster> {
   const view = await readView(client);
-  const { name, grants } = await client.get("/v1/login");
+  const { name, grants, auto } = await client.get("/v1/login");
   const caller = new Principal(name, grants);
   const schemas = await readSchemas(client, view);
   const texts = schemas.map(({ summary: { bucket, prefix, version }, schema }): [string, RecordSchema] => {
@@ -72,7 +74,12 @@ export async function readCluster(client: NodeClient): Promise<Cluster> {
     ),
     ...sorted(state.limits).map(({ who, ...value }): Item => ({ kind: "limits", name: who, value })),
   ];
-  return { items: items.map((item) => (isOfDev(item, state) ? { ...item, isOfDev: true } : item)), state, caller };
+  return {
+    items: items.map((item) => (isOfDev(item, state) ? { ...item, isOfDev: true } : item)),
+    state,
+    caller,
+    auto,
+  };
 }
 
 /** The view has the state's own rows, without their secrets (core/metadata/view.ts). */

@@ -6,51 +6,67 @@ import { nullColumns } from "../framework/schema-fields.ts";
 import { idleConditions } from "../security/idle-conditions.ts";
 import { type Item, ofKind, pathOf, schemaIn } from "./items.ts";
 import type { Mistake } from "./mistakes.ts";
-import type { Change, Plan } from "./plan.ts";
+import { type Change, changesOf, type Plan } from "./plan.ts";
 import type { Cluster } from "./read-cluster.ts";
 
-// The warnings that the single commands print, for what is valid but probably not meant. They are judged by the configuration after
-// the plan, because a rule and the schema of its field may arrive together.
+// Finds what a node would accept, but what can't have its intended effect. It is judged by the configuration after the plan, because a
+// rule and the schema of its field may arrive together.
 
-export async function warningsOf(plan: Plan, cluster: Cluster): Promise<Mistake[]> {
-  const warnings: Mistake[] = [];
-  for (const change of plan.changes)
-    for (const problem of await problemsOf(change, plan.after, cluster))
-      warnings.push({ path: pathOf(change), problem });
-  return warnings;
+/** Returns the flaws that the plan would add. One that the item already has in the cluster doesn't keep the item from changing. */
+export async function flawsOf(plan: Plan): Promise<Mistake[]> {
+  const flaws: Mistake[] = [];
+  for (const change of plan.changes) {
+    const known = await flawsOfItem(change.before, plan.before);
+    for (const problem of await flawsOfItem(change.after, plan.after))
+      if (!known.includes(problem)) flaws.push({ path: pathOf(change), problem });
+  }
+  return flaws;
 }
 
-async function problemsOf(change: Change, items: readonly Item[], { state }: Cluster): Promise<string[]> {
+async function flawsOfItem(item: Item | undefined, items: readonly Item[]): Promise<string[]> {
+  if (item?.kind === "role")
+    return [
+      ...item.value.flatMap(rightWarnings),
+      ...(await idleConditions((bucket, start) => schemaIn(items, bucket, start), item.value)),
+    ];
+  if (item?.kind === "policy") return prefixWarnings(item.prefix, "prefix");
+  if (item?.kind !== "table") return [];
+  const { bucket, prefix = "", columns } = item.value;
+  const schema = schemaIn(items, bucket, prefix);
+  return [...prefixWarnings(prefix, "prefix"), ...(schema.hasExceptions ? [] : nullColumns(schema, columns))];
+}
+
+/** Returns the issuers that would lose their `rolesClaim`. At the trial issuer, users choose their claims, so a claim protects nothing. */
+export function droppedClaims(plan: Plan): Mistake[] {
+  return changesOf(plan, "issuer").flatMap((change) => {
+    const { name, before, after } = change;
+    const claim = before?.value.rolesClaim;
+    if (claim === undefined || before?.isOfDev || !after || after.value.rolesClaim !== undefined) return [];
+    const problem = `without rolesClaim, each user would get all of the roles ${after.value.roles.join(", ")}. Declare rolesClaim: ${claim}, or first run \`starling issuer set ${name} --roles-claim none\``;
+    return { path: pathOf(change), problem };
+  });
+}
+
+/** Returns notes on what takes effect only with something that may come later: a region, a token, or records under another schema. */
+export function warningsOf({ changes, after }: Plan, cluster: Cluster): Mistake[] {
+  return changes.flatMap((change) =>
+    warningsOfChange(change, after, cluster).map((problem) => ({ path: pathOf(change), problem })),
+  );
+}
+
+function warningsOfChange(change: Change, items: readonly Item[], { state }: Cluster): string[] {
   if (!change.after) return [];
   switch (change.kind) {
-    case "role": {
-      const grants = change.after.value;
-      return [
-        ...grants.flatMap(rightWarnings),
-        ...(await idleConditions((bucket, start) => schemaIn(items, bucket, start), grants)),
-      ];
-    }
-    case "issuer": {
-      const [claim, { rolesClaim, roles }] = [change.before?.value.rolesClaim, change.after.value];
-      if (claim === undefined || rolesClaim !== undefined) return [];
-      return [
-        `without rolesClaim, each user gets all of the roles ${roles.join(", ")}. So far, the claim ${claim} chose among them`,
-      ];
-    }
     case "table": {
       const { bucket, prefix = "", columns } = change.after.value;
-      return [...prefixWarnings(prefix, "prefix"), ...nullColumns(schemaIn(items, bucket, prefix), columns)];
+      const schema = schemaIn(items, bucket, prefix);
+      return schema.hasExceptions ? nullColumns(schema, columns) : [];
     }
-    case "policy": {
-      const regions = "regions" in change.after.value ? change.after.value.regions : [];
-      return [
-        ...prefixWarnings(change.prefix, "prefix"),
-        ...regionWarnings(
-          regions,
-          sorted(state.members).map(({ region }) => region),
-        ),
-      ];
-    }
+    case "policy":
+      return regionWarnings(
+        "regions" in change.after.value ? change.after.value.regions : [],
+        sorted(state.members).map(({ region }) => region),
+      );
     case "limits": {
       const names = (kind: "role" | "issuer"): string[] => ofKind(items, kind).map(({ name }) => name);
       const labels = sorted(state.apiTokens).map(({ label }) => label);

@@ -40,7 +40,7 @@ describe("files", () => {
     ["c.yaml", "# nothing\n", "is empty"],
     ["c.yaml", "roles: {}\n---\nroles: {}", "line 2: a second document"],
     ["c.yaml", "roles: !env ROLES", "line 1: Unresolved tag"],
-    ["c.yaml", "roles: *other", "c.yaml: Unresolved alias"],
+    ["c.yaml", "roles: *other", "c.yaml, line 1: Unresolved alias"],
     ["c.yaml", "roles: &self { a: *self }", "contains itself"],
   ])("%s is refused with %j", async (name, text, message) => {
     await expect(readFile(fileWith(text, name)).then((file) => itemsOf(file.configuration))).rejects.toThrow(message);
@@ -65,7 +65,7 @@ describe("files", () => {
 test("what the cluster's feature level doesn't have is found before the first step", () => {
   const items = itemsOf({
     buckets: { b: { quota: "1GiB" } },
-    tables: { t: { bucket: "b", columns: [{ name: "a", default: "x" }] } },
+    tables: { t: { bucket: "b", columns: [{ name: "a", type: "text", default: "x" }] } },
   });
   const refusedAt = (level: number): string[] =>
     trySteps(stateAt(level), stepsOf(planOf(items, [], false))).map(({ path }) => path.join("."));
