@@ -32,7 +32,7 @@ test("an export, applied to an empty cluster, leaves no difference, and a second
     "policy set carts region-order --regions us,eu --prefix 2024 --settle",
     "role set member read:app/order/ update(title=unchanged):app/order/{sub}/",
     "issuer set login --url https://login.example/ --audience app --role member --role reader --roles-claim roles --skew 5s",
-    "table set orders --bucket app --prefix order/ --column title --column cost:real=price --column all:json= --index title,cost",
+    "table set orders --bucket app --prefix order/ --column title:text --column cost:real=price --column all:json= --index title,cost",
     "limits set member --writes 100/s --bytes 10MiB/s --streams 0",
     "limits set login:zoë --reads 5",
   ])
@@ -75,7 +75,7 @@ test("an export, applied to an empty cluster, leaves no difference, and a second
     });
   expect(target.version).toBe(applied);
 
-  expect(await target.apply("{}", "--prune")).toMatchObject({ code: 0 });
+  expect(await target.apply("{}", "--prune", "--yes")).toMatchObject({ code: 0 });
   expect(await target.must("config export")).toBe("{}\n");
   // A removed policy or schema leaves a row for its history.
   expect(await target.apply(yaml)).toMatchObject({ code: 0 });
@@ -127,7 +127,7 @@ describe("a file with a mistake", () => {
     ],
     [
       "a default of another type",
-      "tables: { t: { bucket: b, columns: [{ name: a, default: 1 }] } }",
+      "tables: { t: { bucket: b, columns: [{ name: a, type: text, default: 1 }] } }",
       "tables.t.columns[0].default: ",
     ],
     ["an unknown region", "homes: { h: { regions: [mars=1] } }", "line 3: homes.h: no active node is in region mars"],
@@ -201,7 +201,7 @@ test("only --prune removes what the file doesn't declare, and it leaves the reco
     (await operator.apply(yaml, "--check")).code,
     (await operator.apply(yaml, "--check", "--prune")).code,
   ]).toEqual([0, 1]);
-  await operator.apply(yaml, "--prune");
+  await operator.apply(yaml, "--prune", "--yes");
   expect(await operator.must("config export")).toBe("buckets:\n  a:\n    ttl: 1d\n");
   expect(await operator.must("kv get b k")).toContain("v");
   await operator.apply("buckets: { a: { ttl: none } }");
@@ -270,7 +270,7 @@ test("a home gets a region and more shards in one apply, which says that its dat
   // The command polls in real time, so virtual time has to pass in between.
   operator.onRequest = (method, path) =>
     method === "GET" && path === "/cluster/homes/h" && operator.cluster.kernel.runFor(30_000);
-  expect(await operator.apply(yaml)).toMatchObject({
+  expect(await operator.apply(yaml, "--yes")).toMatchObject({
     code: 0,
     err: expect.stringContaining("will also be stored in us"),
   });
