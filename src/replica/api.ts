@@ -10,6 +10,7 @@ import type { FollowerSync } from "./peers/follower-sync.ts";
 import type { ChangedKeys, FeedPosition } from "./read/changed-keys.ts";
 import type { DocumentStore } from "./read/documents.ts";
 import type { ReplicaEvent } from "./read/event-bus.ts";
+import type { HistoryFloors } from "./read/history-floors.ts";
 import type { VectorSummaries } from "./read/vector-summaries.ts";
 import type { WriterSums } from "./read/writer-sums.ts";
 import type { KeyReservations } from "./reservations/key-reservations.ts";
@@ -131,7 +132,10 @@ export interface ReplicaApi {
   hashOf(key: RowKey): Uint8Array;
   /** The row whose key has this hash (the id of a conflict begins with it). */
   findByHash(keyHash: Uint8Array): Promise<(RowKey & ReadResult) | undefined>;
+  /** Leaves out the records of dropped buckets. */
   journal(filter: { key?: RowKey; beforeSeq?: number; limit: number }): Promise<JournalRecord[]>;
+  /** Whoever shows old values from `writes`, `deletion` or `documents.all` must leave out those that this hides. */
+  readonly historyFloors: Pick<HistoryFloors, "hidesWrite">;
   /** The entries that wrote these dots of a partition; null where the log was truncated. */
   writes(partition: number, dots: readonly Dot[]): Promise<readonly (Entry | null)[]>;
 

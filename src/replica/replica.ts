@@ -37,6 +37,7 @@ import { ChangedKeys } from "./read/changed-keys.ts";
 import { DocumentStore } from "./read/documents.ts";
 import { EventBus } from "./read/event-bus.ts";
 import { ForwardedReads } from "./read/forwarded-reads.ts";
+import { HistoryFloors } from "./read/history-floors.ts";
 import { LastDeletes } from "./read/last-deletes.ts";
 import { hasSums, type LogEnd, seenAtDots, seenAtSums } from "./read/log-positions.ts";
 import { readWrites } from "./read/reader.ts";
@@ -82,6 +83,7 @@ export class Replica implements ReplicaApi {
   readonly followerSync: FollowerSync | null;
   readonly followerRpc: FollowerRpc;
   readonly summaries: VectorSummaries;
+  readonly historyFloors: HistoryFloors;
   readonly ends: ExpiredKeys;
   readonly stockReclaim: StockReclaim;
   readonly actorRetirement: ActorRetirement;
@@ -139,6 +141,13 @@ export class Replica implements ReplicaApi {
     this.watermarks = parts.peers.watermarks;
     this.ends = new ExpiredKeys(options.store, parts.expiryFilter, parts.earliestNowMs);
     const { env, owners } = options;
+    this.historyFloors = new HistoryFloors({
+      ...parts,
+      settings: saved.settings,
+      partitions,
+      owners,
+      watermarks: this.watermarks,
+    });
     this.summaries = new VectorSummaries({ ...parts, env, owners, partitions, logEnd: () => this.#logEnd });
     this.owners.endedRuns.vectors = () => partitions.map(({ state }) => state.vector);
     const others = (): Peers["outgoing"] => parts.peers.outgoing;
@@ -328,7 +337,8 @@ export class Replica implements ReplicaApi {
   }
 
   journal(filter: { key?: RowKey; beforeSeq?: number; limit: number }): Promise<JournalRecord[]> {
-    return readIntactJournal(this.#options.store, this.#options.env.log, filter);
+    const { store, env } = this.#options;
+    return readIntactJournal(store, env.log, filter, (record) => this.historyFloors.hidesJournalRecord(record));
   }
 
   writes(partition: number, dots: readonly Dot[]): Promise<(Entry | null)[]> {

@@ -16,7 +16,8 @@ const PART_NAMES: Partial<Record<Written["type"], string>> = { counter: "subtota
 const END: Readonly<Record<HistoryResponse["end"], string>> = {
   beginning:
     "these writes led to the present values; elements and fields that were removed, and not replaced, are left out",
-  "log-cut": "this node's log begins here: older changes were removed (replication.history)",
+  "log-cut":
+    "this node's log begins here: older changes were removed (replication.history), or their bucket was dropped",
   limit: "there is more: raise --limit",
 };
 

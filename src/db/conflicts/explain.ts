@@ -7,6 +7,7 @@ import { type ReadResult, readJournalRecord } from "../../replica/api.ts";
 import type { JournalRecord, RowKey } from "../../storage/store.ts";
 import type { Context } from "../context.ts";
 import { type LocalShard, vectorView } from "../local-shard.ts";
+import { shownDeletion } from "../records/shown-deletion.ts";
 import { dotView, policyView } from "../records/views.ts";
 import { idIn } from "../tokens/conflict-ids.ts";
 import type { View } from "../values/json.ts";
@@ -68,7 +69,7 @@ export async function explainKey(local: LocalShard, context: Context, key: RowKe
     removedBeforeTheyCame: read.row.stubs.size,
     // The vector counts the writes to other keys too.
     vector: context.caller.may("read", key.bucket) ? vectorView(vectorFor(local, read)) : undefined,
-    deletion: view ? null : await deletionView(local, key),
+    deletion: view ? null : await deletionView(local, key, read.partition),
     journal: journal.map((record) => journalView(local, record)),
   };
 }
@@ -88,8 +89,8 @@ function createdTwiceViews(row: Row): View | undefined {
     : undefined;
 }
 
-async function deletionView(local: LocalShard, key: RowKey): Promise<View> {
-  const deletion = await local.replica.deletion(key);
+async function deletionView(local: LocalShard, key: RowKey, partition: number): Promise<View> {
+  const deletion = await shownDeletion(local, key, partition);
   if (!deletion) return null;
   const { author, node, atMs, reason } = deletion;
   return { author, node, region: local.replica.owners.regions.get(node) ?? null, time: rfc3339(atMs), reason };

@@ -6,6 +6,7 @@ import type { Deletion, ReadResult } from "../../replica/api.ts";
 import type { EngineName } from "../../replica/documents/engine.ts";
 import type { RowKey } from "../../storage/store.ts";
 import type { LocalShard } from "../local-shard.ts";
+import { shownDeletion } from "../records/shown-deletion.ts";
 
 // Loads the stored edits of a document. They outlast a deletion for a while, so that its history and past versions can still be read.
 
@@ -23,8 +24,10 @@ export async function storedDocument(local: LocalShard, key: RowKey): Promise<St
   const { parts, ...read } = await local.replica.documents.read(key);
   const engine = engineAt(read);
   if (engine) return { read, engine, parts: parts.filter((part) => part.engine === engine), deletion: null };
-  const deletion = await local.replica.deletion(key);
+  const deletion = await shownDeletion(local, key, read.partition);
   const left = await local.replica.documents.all(key);
+  for (const [name, { dot }] of left)
+    if (local.replica.historyFloors.hidesWrite(key.bucket, read.partition, dot)) left.delete(name);
   const last = [...left.values()].at(-1);
   if (!deletion || !last) return null;
   const dots = [...left.values()].filter((part) => part.engine === last.engine).map(({ dot }) => dot);

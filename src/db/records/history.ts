@@ -8,6 +8,7 @@ import type { LocalShard } from "../local-shard.ts";
 import type { View } from "../values/json.ts";
 import { rfc3339 } from "../values/rfc3339.ts";
 import { cellView } from "../values/typed-values.ts";
+import { shownDeletion } from "./shown-deletion.ts";
 import { dotView } from "./views.ts";
 
 // The history of one record, found by walking from its values back through the log entries that they replaced.
@@ -32,7 +33,7 @@ export async function readHistory(
   caller.mustRecord("read", key.bucket, key.key);
   await mustBeReadable(local);
   const { row, partition } = await local.replica.read(key);
-  const deletion = (await local.replica.deletion(key))?.entry;
+  const deletion = (await shownDeletion(local, key, partition))?.entry;
   const live = [...row.cells.values()];
   const { entries, end } = await walk(local, partition, (writes) =>
     historyOf(live, deletion ? [deletion] : [], writes, limit),
@@ -40,7 +41,8 @@ export async function readHistory(
   return { ...key, writes: entries.map((entry) => writeView(local, entry)), end };
 }
 
-/** Runs `step` until it returns a result. Each run also gets the log entries that the previous run requested. */
+/** Runs `step` until it returns a result. Each run also gets the log entries that the previous run requested. Entries of a dropped
+ *  bucket count as truncated. */
 export async function walk<T>(local: LocalShard, partition: number, step: (writes: Writes) => Walked<T>): Promise<T> {
   const writes = new Map<DotKey, Entry | null>();
   for (;;) {
@@ -48,7 +50,11 @@ export async function walk<T>(local: LocalShard, partition: number, step: (write
     if ("found" in walked) return walked.found;
     const { wanted } = walked;
     const entries = await local.replica.writes(partition, wanted);
-    for (const [i, dot] of wanted.entries()) writes.set(dotKey(dot), entries[i] ?? null);
+    for (const [i, dot] of wanted.entries()) {
+      const entry = entries[i];
+      const isShown = entry && !local.replica.historyFloors.hidesWrite(entry.bucket, partition, dot);
+      writes.set(dotKey(dot), isShown ? entry : null);
+    }
   }
 }
 

@@ -140,8 +140,11 @@ export class Documents implements Engines {
       },
       remains: async (key) => {
         const parts = await replica.documents.all(key);
-        const dots = [...parts.values()].filter(isOwn).map(({ dot }) => dot);
-        return documentValue(dots, parts).parts.filter(isOwn);
+        const { partition } = await replica.read(key);
+        const isShown = (part: Part): boolean =>
+          isOwn(part) && !replica.historyFloors.hidesWrite(key.bucket, partition, part.dot);
+        const dots = [...parts.values()].filter(isShown).map(({ dot }) => dot);
+        return documentValue(dots, parts).parts.filter(isShown);
       },
       write: ({ guard, isRevival, ...request }) => {
         const judge = isRevival ? undefined : this.judgeOf(request);

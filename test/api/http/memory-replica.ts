@@ -68,6 +68,7 @@ interface Stored extends RowKey {
 /** A replica on one node and in memory, made of the real rules of crdt/: what the HTTP API is tested against before, and
  *  besides, the one with a disk. Entries pass to others only when a test calls `receiveFrom`. */
 export class MemoryReplica implements ReplicaApi {
+  readonly historyFloors: ReplicaApi["historyFloors"] = { hidesWrite: () => false };
   readonly stock: ReplicaApi["stock"] = {
     problems: () => ({ records: [], hasMore: false }),
     reclaim: async () => ({ count: 0, counters: [] }),

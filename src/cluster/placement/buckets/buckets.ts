@@ -10,6 +10,7 @@ import type { Replicas } from "../migration/replicas.ts";
 import type { ClientLinks } from "../rpc/client-links.ts";
 import type { ReplicaSelector } from "../rpc/replica-selector.ts";
 import type { Shards } from "../shards/shards.ts";
+import { DroppedHistory } from "./dropped-history.ts";
 import { Drops } from "./drops.ts";
 import { BucketPurge } from "./purge.ts";
 import { Quotas } from "./quotas.ts";
@@ -33,6 +34,7 @@ export class Buckets {
   readonly quotas: Quotas;
   readonly drops: Drops;
   readonly #options: BucketsOptions;
+  readonly #history: DroppedHistory;
   readonly #stopFollowing: () => void;
   #followed: ControlState | null = null;
   #rules: RulesByHome = new Map();
@@ -52,7 +54,9 @@ export class Buckets {
     const rpc = new BucketRpc({ ...options, handlers });
     this.quotas = new Quotas({ ...options, rpc, onFailure });
     this.drops = new Drops({ ...options, rpc, onFailure });
+    this.#history = new DroppedHistory({ ...options, onFailure });
     const follow = (): void => {
+      this.#history.follow();
       this.#applyRules();
       this.drops.follow();
     };
@@ -66,6 +70,7 @@ export class Buckets {
     this.#stopFollowing();
     this.quotas.stop();
     this.drops.stop();
+    this.#history.stop();
   }
 
   #applyRules(): void {
