@@ -1,6 +1,7 @@
 import type { z } from "zod";
 import type { Shard } from "../../cluster/placement/shard-map.ts";
 import { utf8 } from "../../core/kernel/bytes.ts";
+import { ProblemError } from "../../core/kernel/problem-error.ts";
 import type { ScanResult } from "../../replica/api.ts";
 import { scanning } from "../../security/auth/covered-keys.ts";
 import type { RowKey } from "../../storage/store.ts";
@@ -33,6 +34,8 @@ export interface ExportRequest {
   /** Without a bucket, all buckets are exported. */
   readonly bucket?: string | undefined;
   readonly prefix: string;
+  /** Accepts an export of all buckets without the homes that this node may not serve. */
+  readonly isPartial?: boolean;
 }
 
 export interface Export {
@@ -47,6 +50,12 @@ export async function exportRecords(router: Router, context: Context, request: E
   const { bucket, prefix } = request;
   context.caller.mustAnyRecord("read", bucket);
   const { buckets, leftOut } = await bucketsToExport(router, context, request);
+  if (leftOut.length > 0 && !request.isPartial)
+    throw new ProblemError(
+      "lives-elsewhere",
+      `the export would be missing home ${leftOut.join(", ")}, which only nodes in its regions serve: ask one of those, or add ?partial to export the other buckets`,
+      { status: 421, members: { leftOut } },
+    );
   noteAct(router.everywhere, context, "export", {
     buckets: buckets.slice(0, 100),
     ...prefixToNote(router, buckets, prefix),

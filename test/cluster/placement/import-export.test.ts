@@ -9,7 +9,7 @@ const fileOf = (bucket: string, keys: readonly string[], value: unknown = 1): st
   keys.map((key) => `${JSON.stringify({ bucket, key, type: "register", value })}\n`).join("");
 
 describe("an import and an export over homes", () => {
-  it("take all buckets, and outside a home that refuses they say what they leave out", () =>
+  it("take all buckets, and outside a home that refuses they fail, or say what they leave out", () =>
     withHome(1, {}, async (c) => {
       const outside = clientAt(c, OUTSIDE);
       const files = ["a", "homed", "homed2", "z"].map((bucket) => fileOf(bucket, numbered(20)));
@@ -19,7 +19,8 @@ describe("an import and an export over homes", () => {
       for (const node of c.names) expect((await clientAt(c, node)("GET /v1/export")).text).toBe(files.join(""));
 
       await setHome(c, "eu", { buckets: ["homed"], regions: { eu: "all" }, shards: 4, outside: "refuse" });
-      const { text, headers } = await outside("GET /v1/export");
+      expect(await outside("GET /v1/export")).toMatchObject({ status: 421, json: { leftOut: ["eu"] } });
+      const { text, headers } = await outside("GET /v1/export?partial");
       expect([text, headers.get("starling-left-out")]).toEqual([`${files[0]}${files[3]}`, "eu"]);
       expect((await outside("GET /v1/export?bucket=homed")).status).toBe(421);
       const refused = await outside("POST /v1/import", fileOf("homed", ["new"]));

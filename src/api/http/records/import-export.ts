@@ -28,11 +28,12 @@ export async function importRecords(api: Api, call: HttpRequest): Promise<Respon
 /** `GET /v1/export?bucket`: one line for each record. Without a bucket it exports all buckets. */
 export async function exportRecords(api: Api, call: HttpRequest): Promise<Response> {
   const query = parseQuery(call.search);
-  checkParameters(query, ["bucket", "prefix"]);
+  checkParameters(query, ["bucket", "prefix", "partial"]);
   const bucketParameter = query.get("bucket");
   const request = {
     bucket: bucketParameter === undefined ? undefined : checkBucket(bucketParameter),
     prefix: query.get("prefix") ?? "",
+    isPartial: flagOf(query, "partial"),
   };
   const context: Context = {
     ...contextOf(call),

@@ -94,7 +94,7 @@ export const QUERY: Readonly<Record<string, z.ZodType>> = {
   }),
   partial: flag.openapi({
     description:
-      "For a bucket in a home: lists the keys of the shards that respond, and names the others in `missing`.",
+      "For a bucket in a home: lists the keys of the shards that respond, and names the others in `missing`. For an export of all buckets: leaves out the homes that this node may not serve, and names them in `Starling-Left-Out`.",
   }),
   prefix: z.string().openapi({ description: "Only keys that begin with this text." }),
   chunk: z.string().openapi({
