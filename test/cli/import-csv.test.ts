@@ -253,6 +253,23 @@ describe("errors", () => {
     expect(notes.join()).toContain("spaces around cells are cut off, first in line 3");
   });
 
+  test("a quoted empty string stays one in a column of text, and an empty cell gives no field", async () => {
+    const text = 'article,by,body,n,none\r\na,x,"say ""hi""",1,""\r\nb,x, "" ,"",\r\nc,"x\ny",,3,""';
+    expect(await values(text)).toEqual([
+      { article: "a", by: "x", body: 'say "hi"', n: 1, none: "" },
+      { article: "b", by: "x", body: "" },
+      { article: "c", by: "x\ny", n: 3, none: "" },
+    ]);
+    expect(notesOn(await plan(text)).join("\n")).toMatch(/missing value in columns that aren't text: n$/);
+  });
+
+  test("a file that quotes every cell keeps its types, and --empty '' drops its empty strings", async () => {
+    const text = '"article","day","note"\n"a","2024-01-31",""\n"","",""\n"b","","x"\n';
+    const b = { article: "b", note: "x" };
+    expect(await values(text)).toEqual([{ article: "a", day: "2024-01-31", note: "" }, b]);
+    expect(await values(text, { empty: [""] })).toEqual([{ article: "a", day: "2024-01-31" }, b]);
+  });
+
   test("rows that repeat a key are told, and what was left out", async () => {
     const notes = notesOn(await plan("Prices\narticle,x\na,1\nb,2\na,3\n"));
     expect(notes.join("\n")).toMatch(/left out: line 1\n1 rows have the same key as an earlier row/);

@@ -20,6 +20,12 @@ export class DuplicateKeys {
     } else if (this.#known.size < KEYS_KNOWN_MAX) this.#known.add(hash);
   }
 
+  /** Null if no key is repeated. */
+  describe(what: "row" | "record"): string | null {
+    if (!this.first) return null;
+    return `${formatCount(this.count)} ${what}s have the same key as an earlier ${what}, such as ${preview(this.first.key)}. Choose a unique key with --key-column, or add --last-wins to keep only the last ${what} of each key`;
+  }
+
   notes(what: "row" | "record"): string[] {
     const notes: string[] = [];
     if (this.first)

@@ -22,7 +22,11 @@ import { formOf, isBlank, openSource, reopened, type Source } from "./source.ts"
 export async function importFile(given: Run, name: string, options: FileOptions): Promise<void> {
   const source = await openSource(name);
   // A failed export leaves an empty file. But so does an empty partition of DynamoDB, so this is not an error.
-  const run = { ...given, isBlank: isBlank(source) };
+  const run = {
+    ...given,
+    isBlank: isBlank(source),
+    needsUniqueKeys: options.keyColumn !== undefined && !options.lastWins,
+  };
   if (run.isBlank) run.out.note("the file is empty");
   const recognised = hasTableOptions(options) ? null : recognise(source.head, options);
   if (recognised?.note !== undefined) run.out.note(recognised.note);
@@ -133,6 +137,8 @@ async function importTable(run: Run, source: Source, given: FileOptions): Promis
   const options = tableOptions(given);
   await reopened(source, async (open) => {
     const plan = await planOf(open, source.name.replace(/\.gz$/i, ""), options, run.isPiped ? null : terminal());
+    const repeated = given.lastWins ? null : plan.repeated.describe("row");
+    if (repeated !== null) throw new CliError(EXIT.usage, `${repeated}. Nothing is written`);
     if (sending.isDryRun && !out.json) showPlan(out, plan);
     for (const note of [...notesOn(plan), ...(sending.isDryRun ? [] : [columnsNote(plan)])]) out.note(note);
     const size = { total: plan.rows, unit: "records" } as const;

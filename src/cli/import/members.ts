@@ -17,7 +17,7 @@ const STRINGS = /"[^"\\]*(?:\\.[^"\\]*)*"/g;
 export function parseValue({ text, line }: TextLine, findings: Findings): unknown {
   const value = parseExact(text);
   if (text.replace(STRINGS, "").split(":").length - 1 > countMembers(value))
-    findings.note("records in which a member's name occurs twice, so that its last value wins", `line ${line}`);
+    findings.noteLoss("records in which a member's name occurs twice, so that its last value wins", `line ${line}`);
   return value;
 }
 

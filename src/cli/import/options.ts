@@ -11,6 +11,7 @@ import type { FormatOptions } from "./formats/format.ts";
 export interface FileOptions extends FormatOptions {
   readonly format?: string;
   readonly dryRun?: boolean;
+  readonly lastWins?: boolean;
   readonly delimiter?: string;
   readonly header?: string;
   readonly columns?: string;
@@ -43,6 +44,7 @@ export function withFileOptions(command: Command): Command {
       "--key-column <name>",
       "the column or member that holds the key, or its path such as _id.$oid; several, separated by commas, make one key together",
     )
+    .option("--last-wins", "accept that --key-column gives several records the same key, and keep the last one")
     .option(
       "--records <path>",
       "JSON: the path of the array or object that holds the records, such as data.items; * is each member, and . is the whole file. DynamoDB: the table of a batch",
@@ -66,7 +68,7 @@ export function withFileOptions(command: Command): Command {
     )
     .option(
       "--empty <text>",
-      "CSV: a text that means an empty cell, such as n/a. Repeat this for each such text",
+      "CSV: a text that means an empty cell, such as n/a, or '' for a quoted empty string. Repeat this for each such text",
       collect,
       [],
     )

@@ -42,15 +42,19 @@ export interface Run extends Context {
   readonly isPiped: boolean;
   /** True if the file has no content, so that no record is expected. */
   readonly isBlank?: boolean;
+  /** True if the user chose the keys, so that a repeated key loses a record by mistake. */
+  readonly needsUniqueKeys?: boolean;
 }
 
 /** A summary with what the reader of the file has found. */
 interface Result extends ImportSummary {
   readonly notes?: readonly string[];
+  /** The data that was left out, besides the refused lines. */
+  readonly losses?: readonly string[];
 }
 
 /** Tracks the keys of a file while they are sent, and adds the reader's findings to the node's summary. */
-function trackImport({ sending, isBlank }: Run, { findings, areKeysChecked, format }: Records) {
+function trackImport({ sending, isBlank, needsUniqueKeys }: Run, { findings, areKeysChecked, format }: Records) {
   const repeated = new DuplicateKeys();
   let expired = 0;
   const onKey = (key: string, line: number, expires: unknown): void => {
@@ -60,19 +64,29 @@ function trackImport({ sending, isBlank }: Run, { findings, areKeysChecked, form
   const onFile = (key: string): void => findings.note("attachments that are too large for a value become files", key);
   const files = format?.hasAttachments ? new FileUploads(onFile) : undefined;
   // A repeated import counts its lines as written. An empty line that hasn't expired has an effect, too: it clears its key.
-  const mustHaveRecords = ({ written, empty }: ImportSummary): void => {
-    if (written > 0 || empty > expired || isBlank || (sending.skip ?? 0) > 0) return;
+  const whyNoRecords = ({ written, empty }: ImportSummary): string[] => {
+    if (written > 0 || empty > expired || isBlank || (sending.skip ?? 0) > 0) return [];
     const layouts = format?.layouts === undefined ? "" : `. It should have ${format.layouts}`;
     const why = empty > 0 ? "all records of the file have expired" : `the file has no record to import${layouts}`;
-    throw new CliError(EXIT.failed, `nothing ${sending.isDryRun ? "would be" : "is"} written: ${why}`);
+    return [`nothing ${sending.isDryRun ? "would be" : "is"} written: ${why}`];
   };
-  const resultOf = (summary: ImportSummary): Result => ({
-    ...summary,
-    refusedCount: summary.refusedCount + findings.refusedCount,
-    refused: [...summary.refused, ...findings.refused].sort((a, b) => a.line - b.line),
-    notes: [...findings.notes(), ...repeated.notes("record")],
-  });
-  return { hooks: { onKey, files }, resultOf, mustHaveRecords };
+  const resultOf = (summary: ImportSummary): Result => {
+    const replaced = needsUniqueKeys ? repeated.describe("record") : null;
+    return {
+      ...summary,
+      refusedCount: summary.refusedCount + findings.refusedCount,
+      refused: [...summary.refused, ...findings.refused].sort((a, b) => a.line - b.line),
+      notes: [...findings.notes(), ...(replaced === null ? repeated.notes("record") : [])],
+      losses: [...findings.losses(), ...(replaced === null ? [] : [replaced])],
+    };
+  };
+  const finalResultOf = (summary: ImportSummary): Result => {
+    const result = resultOf(summary);
+    return result.refusedCount > 0
+      ? result
+      : { ...result, losses: [...(result.losses ?? []), ...whyNoRecords(summary)] };
+  };
+  return { hooks: { onKey, files }, resultOf, finalResultOf };
 }
 
 /** The readers of exports keep all digits themselves, and another pass would copy each attachment several times. */
@@ -83,7 +97,7 @@ function exactBlocks({ blocks, format }: Records): AsyncGenerator<LineBlock> {
 export async function send(run: Run, records: Records): Promise<void> {
   const { out, client, sending, args, isPiped } = run;
   const { size, unit = "line" } = records;
-  const { hooks, resultOf, mustHaveRecords } = trackImport(run, records);
+  const { hooks, resultOf, finalResultOf } = trackImport(run, records);
   const progress = new ProgressBar({ ...size, shown: !out.json && process.stderr.isTTY });
   const interrupt = new AbortController();
   const options: Sending = {
@@ -96,12 +110,12 @@ export async function send(run: Run, records: Records): Promise<void> {
   const importAll = async (): Promise<void> => {
     try {
       const summary = await importBlocks(client, exactBlocks(records), options).finally(() => progress.stop());
-      report(out, resultOf(summary), progress.tookMs, unit);
-      mustHaveRecords(summary);
+      report(out, finalResultOf(summary), progress.tookMs, unit);
     } catch (error) {
       if (!(error instanceof ImportStopped)) throw error;
-      printFindings(out, resultOf(error.reached.summary), unit, "refused");
-      throw new CliError(error.exitCode, stopMessage(error, args, isPiped, unit));
+      const { losses = [], ...result } = resultOf(error.reached.summary);
+      const missing = [...losses, ...stopMessage(error, args, isPiped, unit)];
+      out.partial(result, missing, () => printFindings(out, result, unit, "refused"), error.exitCode);
     }
   };
   let isOver = false;
@@ -119,15 +133,21 @@ export async function send(run: Run, records: Records): Promise<void> {
   await withCleanup(() => importing, finishRequests);
 }
 
-export function report(out: Output, result: Result, tookMs: number, unit = "line"): void {
+/** Prints the result. Throws unless all data of the file is written. */
+export function report(out: Output, { losses = [], ...result }: Result, tookMs: number, unit = "line"): void {
   const { written, empty, refusedCount } = result;
-  out.result({ ...result, tookMs }, () => {
+  const print = (): void => {
     out.line(`${formatCount(written)} records written in ${formatSpan(tookMs)} (${formatRate(written, tookMs)})`);
     if (empty > 0) out.line(`${formatCount(empty)} were ${EMPTY}`);
     printFindings(out, result, unit, "refused");
-  });
+  };
   const others = written + empty > 0 ? "all others are written" : "nothing is written";
-  if (refusedCount > 0) throw new CliError(EXIT.failed, `${formatCount(refusedCount)} lines were refused; ${others}`);
+  const missing = [
+    ...losses,
+    ...(refusedCount > 0 ? [`${formatCount(refusedCount)} lines were refused; ${others}`] : []),
+  ];
+  if (missing.length > 0) out.partial({ ...result, tookMs }, missing, print);
+  out.result({ ...result, tookMs }, print);
 }
 
 const EMPTY =
@@ -147,7 +167,7 @@ const SHOWN_BYTES_MAX = 1024 ** 2;
 /** Shows the first records as they would be sent, the number of records, and the lines that the node would refuse. */
 export async function runDryRun(run: Run, records: Records): Promise<void> {
   const { out, client, sending } = run;
-  const { hooks, resultOf, mustHaveRecords } = trackImport(run, records);
+  const { hooks, resultOf, finalResultOf } = trackImport(run, records);
   const first: unknown[] = [];
   const blocks = collectFirst(records.blocks, first);
   const whyNot = await whyNodeCannotValidate({ out, client });
@@ -160,19 +180,18 @@ export async function runDryRun(run: Run, records: Records): Promise<void> {
     printFindings(out, resultOf(error.reached.summary), records.unit ?? "line", "would be refused");
     throw new CliError(error.exitCode, `${error.reason}. Nothing is written, because this is a dry run`);
   });
-  const result = resultOf(summary);
+  const { losses = [], ...result } = finalResultOf(summary);
   const { written, ...rest } = result;
   const count = written + result.empty;
-  out.result({ dryRun: true, isJudgedByNode: whyNot === null, records: count, first, ...rest }, () => {
-    for (const record of first) out.jsonLine(exactText(record));
-  });
+  const data = { dryRun: true, isJudgedByNode: whyNot === null, records: count, first, ...rest };
+  if (!out.json) for (const record of first) out.jsonLine(exactText(record));
   printFindings(out, result, records.unit ?? "line", "would be refused");
   if (result.empty > 0) out.note(`${formatCount(result.empty)} would be ${EMPTY}`);
   if (whyNot !== null) out.note(`only the file is checked, and no limits, types or rights: ${whyNot}`);
   out.note(`${formatCount(count)} records; nothing is written, because this is a dry run`);
-  if (result.refusedCount > 0)
-    throw new CliError(EXIT.failed, `${formatCount(result.refusedCount)} lines would be refused`);
-  mustHaveRecords(summary);
+  const refused = result.refusedCount > 0 ? [`${formatCount(result.refusedCount)} lines would be refused`] : [];
+  if (losses.length + refused.length > 0) out.partial(data, [...losses, ...refused], () => {});
+  out.result(data, () => {});
 }
 
 /** Returns why the node can't validate the records; null if it can. A dry run also works without a running node. */

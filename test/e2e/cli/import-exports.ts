@@ -21,6 +21,13 @@ function imported(path: string, bucket: string, ...options: string[]): string {
   return stderr;
 }
 
+/** The same for a file of which some data is left out. */
+function importedInPart(path: string, bucket: string, ...options: string[]): string {
+  const { code, stderr } = starling(["import", path, "--bucket", bucket, ...options]);
+  expect(code, stderr).toBe(1);
+  return stderr;
+}
+
 function gzipped(name: string): string {
   const path = join(cluster.dir, "no-telling-name");
   writeFileSync(path, gzipSync(readFileSync(fixture(name))));
@@ -44,7 +51,7 @@ async function records(bucket: string): Promise<Record<string, string>> {
 const bytes = (base64: string): string => `{"$b64":"${base64}","contentType":"application/octet-stream"}`;
 
 test("CouchDB: documents and attachments are kept, and what is left out is named", async () => {
-  const said = imported(gzipped("couchdb.export"), "couch");
+  const said = importedInPart(gzipped("couchdb.export"), "couch");
   expect(await records("couch")).toEqual({
     ada: '{"_attachments":{"me.png":{"content_type":"image/png","revpos":2}},"_id":"ada","big":9223372036854775807,"city":"Rome","odd":{"$b64":"AP8="}}',
     "ada/me.png": "image/png 00ff80",
@@ -128,7 +135,7 @@ describe("DynamoDB", () => {
 });
 
 test("Consul: values keep their bytes", async () => {
-  expect(imported(fixture("consul.export"), "consul")).toMatch(/Consul.*flags.*shop\/limits has 42/s);
+  expect(importedInPart(fixture("consul.export"), "consul")).toMatch(/Consul.*flags.*shop\/limits has 42/s);
   expect(await records("consul")).toEqual({
     "shop/empty/": "",
     "shop/limits": '{ "max": 1.10 }',
@@ -215,7 +222,7 @@ describe("other JSON", () => {
   test("the records and their key are found by paths, and repeated keys and members are told", async () => {
     const path = saved('{"meta":1,"data":{"items":[{"user":{"id":7},"n":1},{"user":{"id":7},"n":2,"n":3}]}}');
     expect(starling(["import", path, "--bucket", "nested"]).stderr).toContain("--records PATH");
-    const said = imported(path, "nested", "--records", "data.items", "--key-column", "user.id");
+    const said = importedInPart(path, "nested", "--records", "data.items", "--key-column", "user.id");
     expect(await records("nested")).toEqual({ 7: '{"n":3,"user":{"id":7}}' });
     expect(said).toMatch(/outside of --records \(1\): meta.*name occurs twice.*1 records have the same key/s);
   });

@@ -88,6 +88,8 @@ test("a spreadsheet's CSV becomes records; the last row of a key stands", async 
   expect([asks.code, asks.stderr]).toEqual([2, expect.stringContaining("--encoding windows-1252")]);
   expect(await stored("stock/07")).toContain("unknown");
   const args = ["import", path, "--bucket", "stock", "--key-column", "nr", "--encoding", "windows-1252"];
+  expect(starling(args)).toMatchObject({ code: 2, stderr: expect.stringContaining("--last-wins") });
+  args.push("--last-wins");
   const dry = starling([...args, "--dry-run"]);
   expect(dry.stdout).toContain("preis\tnumber\t0.5\t0,50\t");
   expect(dry.stderr).toContain("2,000 rows have the same key as an earlier row");

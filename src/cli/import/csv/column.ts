@@ -19,6 +19,8 @@ const TYPES = ["number", "date", "boolean"] as const;
 export class Column {
   readonly name: string;
   filled = 0;
+  /** How many cells are a quoted empty string. They fit any type, so they don't count as filled. */
+  emptyStrings = 0;
   first: Cell | null = null;
   readonly #matchCounts = new Map<CellFormat, number>(READINGS.map((reading) => [reading, 0]));
   /** For each format, the first cell that doesn't match it. */
@@ -105,6 +107,8 @@ export class Column {
   /** @param signs the formats that other columns have established */
   meaning(options: TableOptions, signs: ReadonlySet<CellFormat>): Meaning | TableQuestion {
     const declared = this.#declaredType(options);
+    if (this.filled === 0 && this.emptyStrings > 0 && (declared ?? "text") === "text")
+      return { type: "text", reading: null, because: "it has only empty strings" };
     if (this.filled === 0) return { type: "empty", reading: null, because: "no line has a value" };
     if (declared === "text") return { type: "text", reading: null, because: "--column says so" };
     if (this.#code && declared === undefined)

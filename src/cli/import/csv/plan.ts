@@ -149,7 +149,7 @@ export async function* recordsOf(
   { until = Number.POSITIVE_INFINITY, empty = [], loneCells }: TableOptions,
 ): AsyncGenerator<Row & { readonly isLone: boolean }> {
   const blank = new Set(empty);
-  for await (const { line, cells, isTrimmed } of rowsOf(open, encoding, delimiter)) {
+  for await (const { line, cells, isTrimmed, emptyStrings } of rowsOf(open, encoding, delimiter)) {
     if (line > until) return;
     if (line <= header.line) continue;
     const texts = cells.map((cell) => (blank.has(cell) ? "" : cell));
@@ -162,7 +162,7 @@ export async function* recordsOf(
         EXIT.usage,
         `line ${line}, column ${extra + 1}: the file has only ${header.names.length} columns, but this line has one more: ${JSON.stringify(texts[extra])}. Does a cell contain a separator, without quotes around the cell?`,
       );
-    yield { line, cells: texts, isTrimmed, isLone };
+    yield { line, cells: texts, isTrimmed, isLone, emptyStrings: blank.has("") ? [] : emptyStrings };
   }
 }
 
@@ -183,6 +183,7 @@ async function scanRows(file: TableFile, options: TableOptions, keys: readonly n
     for (const [i, column] of columns.entries()) {
       const text = cells[i];
       if (text) column.add({ line, text });
+      else if (row.emptyStrings.includes(i)) column.emptyStrings += 1;
     }
     repeated.add(keyOf(row, keys, file.header), line);
     if (row.isTrimmed) trimmedLine ??= line;

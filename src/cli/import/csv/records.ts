@@ -13,7 +13,7 @@ export async function* linesOf(plan: Plan): AsyncGenerator<TextLine> {
   for await (const row of recordsOf(plan, options)) {
     const fields = row.cells.flatMap((text, i) => {
       const reading = meanings[i]?.reading ?? null;
-      if (text === "") return [];
+      if (text === "" && !(meanings[i]?.type === "text" && row.emptyStrings.includes(i))) return [];
       return `${names[i]}:${(reading && read(text, reading, yearsFrom)) ?? JSON.stringify(text)}`;
     });
     const key = JSON.stringify(keyOf(row, keys, header));
@@ -22,7 +22,7 @@ export async function* linesOf(plan: Plan): AsyncGenerator<TextLine> {
 }
 
 /** Returns notes for the user about how the file was read. */
-export function notesOn({ header, repeated, trimmedLine, encoding, delimiter }: Plan): string[] {
+export function notesOn({ header, repeated, trimmedLine, encoding, delimiter, columns, meanings }: Plan): string[] {
   const notes = [`cells are separated by a ${delimiterName(delimiter)}; the column names are in line ${header.line}`];
   if (header.line === 0)
     notes[0] = `cells are separated by a ${delimiterName(delimiter)}; the column names come from --columns`;
@@ -30,6 +30,11 @@ export function notesOn({ header, repeated, trimmedLine, encoding, delimiter }: 
   if (header.skipped.length > 0)
     notes.push(`above the column names, and therefore left out: line ${header.skipped.join(", ")}`);
   if (trimmedLine) notes.push(`spaces around cells are cut off, first in line ${trimmedLine}: quotes would keep them`);
+  const typed = columns.filter(({ emptyStrings }, i) => emptyStrings > 0 && meanings[i]?.type !== "text");
+  if (typed.length > 0)
+    notes.push(
+      `an empty string is a missing value in columns that aren't text: ${typed.map(({ name }) => name).join(", ")}`,
+    );
   notes.push(...repeated.notes("row"));
   return notes.map((note) => preview(note, 500));
 }

@@ -1,6 +1,7 @@
 import { isUtf8 } from "node:buffer";
 import { pipeline, Readable } from "node:stream";
-import { CsvError, parse } from "csv-parse";
+import { CsvError, type Options, parse } from "csv-parse";
+import { parse as parseText } from "csv-parse/sync";
 import { CliError, EXIT } from "../../framework/exit.ts";
 import { utf8Of, windowsText } from "../encoding.ts";
 import { lineBlocks } from "../lines.ts";
@@ -16,6 +17,8 @@ export interface Row {
   readonly cells: readonly string[];
   /** True if spaces were trimmed from an unquoted cell. */
   readonly isTrimmed: boolean;
+  /** The indexes of the cells that are a quoted empty string, and not a missing value. */
+  readonly emptyStrings: readonly number[];
 }
 
 /** The largest size of a row. A larger one means that a quote was never closed, so that the rest of the file seems to be in one cell. */
@@ -40,20 +43,19 @@ export async function* rowsOf(open: Reopened, encoding: string | null, delimiter
   const widths: number[] = [];
   // The parser calls this for each row before a later row fails. The stream itself may drop rows on an error.
   const numbered = ({ record: cells, raw }: { record: string[]; raw: string }): Row | null => {
-    const row = { line, cells, isTrimmed: hasSpaces(raw, delimiter) };
+    const row = {
+      line,
+      cells,
+      isTrimmed: hasSpaces(raw, delimiter),
+      emptyStrings: emptyStringsIn(raw, cells, delimiter),
+    };
     line += 1;
     for (const cell of cells) if (/[\r\n]/.test(cell)) line += cell.match(LINE_END)?.length ?? 0;
     if (widths.length < WIDTHS_KEPT) widths.push(cells.length);
     return row.line === 1 && /^sep=/i.test(cells[0] ?? "") ? null : row;
   };
   const parser = parse({
-    delimiter,
-    record_delimiter: ["\r\n", "\n", "\r"],
-    relax_column_count: true,
-    // A quote inside an unquoted cell is literal text, such as an inch mark.
-    relax_quotes: true,
-    trim: true,
-    max_record_size: ROW_BYTES_MAX,
+    ...syntaxOf(delimiter),
     raw: true,
     on_record: numbered as unknown as (cells: string[]) => never,
   });
@@ -65,6 +67,32 @@ export async function* rowsOf(open: Reopened, encoding: string | null, delimiter
     if (!(error instanceof CsvError)) throw error;
     throw new BrokenRow(`line ${line}${columnOf(error)}: ${whatIsWrong(error)}`, widths);
   }
+}
+
+function syntaxOf(delimiter: string): Options {
+  return {
+    delimiter,
+    record_delimiter: ["\r\n", "\n", "\r"],
+    relax_column_count: true,
+    // A quote inside an unquoted cell is literal text, such as an inch mark.
+    relax_quotes: true,
+    trim: true,
+    max_record_size: ROW_BYTES_MAX,
+  };
+}
+
+/** The parser reports quotes only to a `cast` function, which makes it much slower. So only the rows in doubt are parsed again with one. */
+function emptyStringsIn(row: string, cells: readonly string[], delimiter: string): number[] {
+  const indexes: number[] = [];
+  if (!cells.includes("") || !row.includes('""')) return indexes;
+  parseText(row, {
+    ...syntaxOf(delimiter),
+    cast: (text, { quoting, index }) => {
+      if (quoting && text === "") indexes.push(index);
+      return text;
+    },
+  });
+  return indexes;
 }
 
 function hasSpaces(row: string, delimiter: string): boolean {

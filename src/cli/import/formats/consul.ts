@@ -17,7 +17,7 @@ export const CONSUL: Format = {
 function recordOf({ key, flags = 0, value, ...others }: Members, { findings }: Job): NewRecord {
   if (typeof key !== "string" || value === undefined)
     throw new InvalidRecord('an entry of Consul has a "key" and a "value"');
-  if (flags !== 0) findings.note("left out: flags, which records don't have", `${key} has ${flags}`);
-  for (const name of Object.keys(others)) findings.note(`left out: the member ${name}`, key);
+  if (flags !== 0) findings.noteLoss("left out: flags, which records don't have", `${key} has ${flags}`);
+  for (const name of Object.keys(others)) findings.noteLoss(`left out: the member ${name}`, key);
   return { key, ...rawRecord(fromBase64(value ?? "")) };
 }

@@ -62,7 +62,7 @@ async function* documentsIn({ open, head: [first] }: Job, findings: Findings): A
     if (STATUS.has(name)) return "take";
     if (name === "_id")
       throw new CliError(EXIT.usage, "the file mixes lists and single documents: import them separately");
-    if (!METADATA.has(name)) findings.note("left out: members beside the documents", name);
+    if (!METADATA.has(name)) findings.noteLoss("left out: members beside the documents", name);
     return "skip";
   };
   let [total, listed, pending] = [0, 0, 0];
@@ -78,8 +78,10 @@ async function* documentsIn({ open, head: [first] }: Job, findings: Findings): A
     }
   }
   if (listed < total)
-    findings.note(`the database has ${formatCount(total)} documents, but the file lists only ${formatCount(listed)}`);
-  if (pending > 0) findings.note(`the file ends ${formatCount(pending)} changes before the end of the feed`);
+    findings.noteLoss(
+      `the database has ${formatCount(total)} documents, but the file lists only ${formatCount(listed)}`,
+    );
+  if (pending > 0) findings.noteLoss(`the file ends ${formatCount(pending)} changes before the end of the feed`);
 }
 
 function recordsOf(value: Members, found: Found, job: Job): NewRecord[] {
@@ -123,7 +125,7 @@ function attachmentAt(key: string, attachment: unknown, { findings }: Job): NewR
   // couchbackup spells the type in camel case.
   const { data, contentType: spelled, content_type: type = spelled }: Members = isObject(attachment) ? attachment : {};
   if (data === undefined) {
-    findings.note("left out: attachments whose data isn't in the file; export with &attachments=true", key);
+    findings.noteLoss("left out: attachments whose data isn't in the file; export with &attachments=true", key);
     return [];
   }
   findings.note("attachments become records of their own", key);

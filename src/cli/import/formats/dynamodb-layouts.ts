@@ -69,11 +69,11 @@ async function* wrappedItems({ open, findings }: Job): AsyncGenerator<Found> {
     if (name === undefined || (name === "Items" && index === undefined && kind === "array")) return "enter";
     if (name === "Item" || name === "Items") return "record";
     if (CURSORS.has(name)) hasMore = true;
-    else if (!COUNTS.has(name)) findings.note(OTHER_MEMBERS_NOTE, String(name));
+    else if (!COUNTS.has(name)) findings.noteLoss(OTHER_MEMBERS_NOTE, String(name));
     return "skip";
   };
   yield* valuesIn(open(), choose);
-  if (hasMore) findings.note("the scan in this file isn't complete: the table may have more items");
+  if (hasMore) findings.noteLoss("the scan in this file isn't complete: the table may have more items");
 }
 
 /** The longest path above a request: `RequestItems`, the table and an index, in an outer array. */
