@@ -32,7 +32,7 @@ test("commands over all buckets say which homes and shards their result lacks", 
     ["kv", "buckets"],
     ["export", "--out", join(folder, "all.ndjson")],
   ])
-    expect(await runProgram([process.execPath, "starling", ...args, ...node], parts)).toBe(0);
+    expect(await runProgram([process.execPath, "starling", ...args, ...node], parts)).toBe(6);
   const resolveAll = ["conflicts", "resolve", "--all", "--take", "shown"];
   expect(await runProgram([process.execPath, "starling", ...resolveAll, ...node], parts)).toBe(6);
   const said = notes.mock.calls.map(([text]) => text).join("");

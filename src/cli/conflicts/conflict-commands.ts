@@ -2,6 +2,7 @@ import { Command } from "commander";
 import type { Lacking, ResponseOf } from "../../api/http/response-types.ts";
 import { positive } from "../framework/arguments.ts";
 import { contextOf, withExamples } from "../framework/context.ts";
+import { EXIT } from "../framework/exit.ts";
 import { keyPath, type NodeClient } from "../framework/http-client.ts";
 import { formatCount } from "../output/format.ts";
 import type { Output } from "../output/output.ts";
@@ -16,7 +17,7 @@ import {
   queryOf,
   withFilters,
 } from "./conflict-views.ts";
-import { type Gaps, joinGaps, noteGaps } from "./gaps.ts";
+import { describeGaps, type Gaps, joinGaps } from "./gaps.ts";
 import { resolveCommand, undoCommand } from "./resolve-commands.ts";
 
 // `starling conflicts` and `starling explain`: show concurrent values, and why one of them is the winner.
@@ -45,7 +46,8 @@ function listCommand(): Command {
       const limit = positive(options.limit, "--limit", 1_000_000);
       const { conflicts, more, ...gaps } = await listConflicts(client, options, limit);
       const schemas = filtersByValues(options) ? null : await findBesideConflicts({ out, client }, options, limit);
-      out.result({ conflicts, more, ...gaps, ...(schemas && { schemas }) }, () => {
+      const result = { conflicts, more, ...gaps, ...(schemas && { schemas }) };
+      const print = (): void => {
         out.table(
           ["id", "bucket", "key", "shown", "beside it", "field", "open since"],
           conflicts.map(({ id, bucket, key, shown, places, openedAt }) => [
@@ -60,9 +62,11 @@ function listCommand(): Command {
         );
         if (conflicts.length === 0) noteAuthorForm(out, options);
         if (more) out.note("there are more conflicts: use a larger --limit");
-        noteGaps(out, gaps);
         if (schemas) noteInvalid(out, schemas);
-      });
+      };
+      const missing = describeGaps(gaps);
+      if (missing.length > 0) out.partial(result, missing, print, EXIT.unavailable);
+      else out.result(result, print);
     });
   return withExamples(
     command,

@@ -1,5 +1,4 @@
 import type { ResponseOf } from "../../api/http/response-types.ts";
-import type { Output } from "../output/output.ts";
 
 /** The shards and homes whose conflicts are missing from a response about all buckets. */
 export type Gaps = Pick<ResponseOf<"GET /v1/conflicts">, "missing" | "elsewhere">;
@@ -10,7 +9,10 @@ export function joinGaps(before: Gaps, { missing = [], elsewhere = before.elsewh
   return { ...(shards.length > 0 && { missing: shards }), ...(elsewhere && { elsewhere }) };
 }
 
-export function noteGaps(out: Output, { missing, elsewhere }: Gaps): void {
-  if (missing) out.note(`the conflicts of shard ${missing.join(", ")} are left out: no holder responds`);
-  if (elsewhere) out.note(`the conflicts of home ${elsewhere.join(", ")} are left out: use a node in its regions`);
+/** A sentence for each kind of gap. */
+export function describeGaps({ missing, elsewhere }: Gaps): string[] {
+  return [
+    ...(missing ? [`the conflicts of shard ${missing.join(", ")} are left out: no holder responds`] : []),
+    ...(elsewhere ? [`the conflicts of home ${elsewhere.join(", ")} are left out: use a node in its regions`] : []),
+  ];
 }

@@ -6,15 +6,16 @@ import { parseExact, sendable } from "../framework/exact-json.ts";
 import { refuseTogether } from "../framework/exclusive-options.ts";
 import { CliError, EXIT } from "../framework/exit.ts";
 import type { NodeClient } from "../framework/http-client.ts";
+import { type Consent, requireConsent, YES } from "../output/consent.ts";
 import { formatCount } from "../output/format.ts";
 import type { Output } from "../output/output.ts";
 import { valueText } from "../records/kv-command.ts";
 import { type ConflictFilter, noteAuthorForm, queryOf, withFilters } from "./conflict-views.ts";
-import { type Gaps, joinGaps, noteGaps } from "./gaps.ts";
+import { describeGaps, type Gaps, joinGaps } from "./gaps.ts";
 
 // The commands that resolve conflicts, one or many at a time, and that undo a resolution.
 
-interface ResolveOptions extends ConflictFilter {
+interface ResolveOptions extends ConflictFilter, Consent {
   readonly choose?: string[];
   readonly value?: string;
   readonly set?: string[];
@@ -47,6 +48,7 @@ export function resolveCommand(): Command {
     .option("--all", "resolve all conflicts that match the filters")
     .option("--reason <text>", "the reason for the write, which is stored with it")
     .option("--dry-run", "only show the result, without changing anything")
+    .option(...YES)
     .action(async (id: string | undefined, options: ResolveOptions, self: Command) => {
       const { out, client } = contextOf(self);
       if ((id === undefined) === (options.all !== true))
@@ -129,12 +131,20 @@ function fieldValue(text: string): { path: string[]; value: unknown } {
 
 type BulkResponse = ResponseOf<"POST /v1/conflicts/resolve">;
 
-async function resolveAll(out: Output, client: NodeClient, options: ResolveOptions): Promise<void> {
-  const { take, reason, dryRun } = options;
-  if (take === undefined)
-    throw new CliError(EXIT.usage, "--all needs a rule: --take shown, --take proposal or --take REGION");
-  const settled: BulkResponse["settled"][number][] = [];
-  const left: BulkResponse["left"][number][] = [];
+interface BulkResult extends Gaps {
+  readonly settled: BulkResponse["settled"][number][];
+  readonly left: BulkResponse["left"][number][];
+}
+
+/** Applies the rule page by page.
+ *  @returns `failure` is the error of a page after the first */
+async function applyRule(
+  client: NodeClient,
+  options: ResolveOptions,
+  take: string,
+): Promise<{ readonly result: BulkResult; readonly failure?: CliError }> {
+  const { reason, dryRun } = options;
+  const lists: Pick<BulkResult, "settled" | "left"> = { settled: [], left: [] };
   let gaps: Gaps = {};
   const query = queryOf(options);
   query.set("limit", "500");
@@ -142,29 +152,55 @@ async function resolveAll(out: Output, client: NodeClient, options: ResolveOptio
   const body = { take: ruleOf(take), ...(reason !== undefined && { reason }) };
   for (let cursor: string | undefined = ""; cursor !== undefined; ) {
     if (cursor !== "") query.set("cursor", cursor);
-    const page: BulkResponse = await client.json("POST", `/v1/conflicts/resolve?${query}`, body);
-    settled.push(...page.settled);
-    left.push(...page.left);
-    gaps = joinGaps(gaps, page);
-    cursor = page.cursor;
+    try {
+      const page: BulkResponse = await client.json("POST", `/v1/conflicts/resolve?${query}`, body);
+      lists.settled.push(...page.settled);
+      lists.left.push(...page.left);
+      gaps = joinGaps(gaps, page);
+      cursor = page.cursor;
+    } catch (error) {
+      if (!(error instanceof CliError) || dryRun || cursor === "") throw error;
+      return { result: { ...lists, ...gaps }, failure: error };
+    }
   }
-  out.result({ settled, left, ...gaps }, () => {
-    if (dryRun)
-      out.table(
-        ["bucket", "key", "would show"],
-        settled.map(({ bucket, key, shown }) => [bucket, key, valueText(shown)]),
-      );
-    if (left.length > 0)
-      out.table(
-        ["left to you", "bucket", "key", "why"],
-        left.map(({ id, bucket, key, detail }) => [id, bucket, key, detail]),
-      );
-    out.line(`${formatCount(settled.length)} ${dryRun ? "would be " : ""}settled, ${formatCount(left.length)} left`);
-    if (settled.length + left.length === 0) noteAuthorForm(out, options);
-    noteGaps(out, gaps);
-  });
-  if (gaps.missing && !dryRun)
-    throw new CliError(EXIT.unavailable, "not all shards have responded: repeat the command when they are reachable");
+  return { result: { ...lists, ...gaps } };
+}
+
+async function resolveAll(out: Output, client: NodeClient, options: ResolveOptions): Promise<void> {
+  const { take, dryRun, yes } = options;
+  if (take === undefined)
+    throw new CliError(EXIT.usage, "--all needs a rule: --take shown, --take proposal or --take REGION");
+  const trial = dryRun || !yes ? await applyRule(client, { ...options, dryRun: true }, take) : null;
+  const count = trial?.result.settled.length ?? 0;
+  if (!dryRun && count > 0)
+    await requireConsent(options, `this resolves ${formatCount(count)} conflicts, and removes their other values`);
+  // If the trial has found nothing to resolve, the user has agreed to nothing.
+  const { result, failure } = trial && (dryRun || count === 0) ? trial : await applyRule(client, options, take);
+  const gaps = describeGaps(result);
+  const missing = [
+    ...gaps,
+    ...(result.left.length > 0 ? [`the rule leaves ${formatCount(result.left.length)} conflicts open`] : []),
+    ...(failure ? [...failure.lines, "the remaining conflicts were not resolved: repeat the command"] : []),
+  ];
+  const print = (): void => printBulkResult(out, result, options);
+  if (missing.length === 0) out.result(result, print);
+  else out.partial(result, missing, print, failure?.exitCode ?? (gaps.length > 0 ? EXIT.unavailable : EXIT.failed));
+}
+
+function printBulkResult(out: Output, { settled, left }: BulkResult, options: ResolveOptions): void {
+  const { dryRun } = options;
+  if (dryRun)
+    out.table(
+      ["bucket", "key", "would show"],
+      settled.map(({ bucket, key, shown }) => [bucket, key, valueText(shown)]),
+    );
+  if (left.length > 0)
+    out.table(
+      ["left to you", "bucket", "key", "why"],
+      left.map(({ id, bucket, key, detail }) => [id, bucket, key, detail]),
+    );
+  out.line(`${formatCount(settled.length)} ${dryRun ? "would be " : ""}settled, ${formatCount(left.length)} left`);
+  if (settled.length + left.length === 0) noteAuthorForm(out, options);
 }
 
 export function undoCommand(): Command {

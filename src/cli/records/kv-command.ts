@@ -1,26 +1,17 @@
-import { setTimeout as sleep } from "node:timers/promises";
 import { Command } from "commander";
 import type { BodyOf, ResponseOf } from "../../api/http/response-types.ts";
 import { isJsonType, isTextType } from "../../core/kernel/content-types.ts";
 import { positive } from "../framework/arguments.ts";
 import { type Context, contextOf, withExamples } from "../framework/context.ts";
 import { exactText } from "../framework/exact-json.ts";
-import { refuseTogether } from "../framework/exclusive-options.ts";
 import { CliError, EXIT } from "../framework/exit.ts";
 import { keyPath } from "../framework/http-client.ts";
 import { bytesIfThere, fileValue, TEXT_TYPE } from "../framework/text-file.ts";
 import { formatBytes, formatCount, shortId } from "../output/format.ts";
 import { type Output, preview } from "../output/output.ts";
+import { deleteCommand } from "./delete-command.ts";
 import { kvOpsCommands } from "./kv-ops.ts";
-import {
-  printWriteResult,
-  type ValueOptions,
-  type WriteOptions,
-  withValueOptions,
-  withWriteOptions,
-  writeHeaders,
-  writeQuery,
-} from "./write-options.ts";
+import { printWriteResult, type ValueOptions, withValueOptions, writeHeaders, writeQuery } from "./write-options.ts";
 
 // `starling kv`: reads, writes, deletes and lists records.
 
@@ -162,68 +153,6 @@ export function putValue(value: string | undefined, { file, type }: PutOptions):
 
 type ListPage = ResponseOf<"GET /v1/kv/{bucket}">;
 
-interface DeleteOptions extends WriteOptions {
-  readonly prefix?: string;
-  readonly all?: boolean;
-  readonly dryRun?: boolean;
-}
-
-const POLL_MS = 200;
-
-/** `starling kv del`: deletes one record, or all records whose keys begin with a prefix. */
-function deleteCommand(): Command {
-  const command = withWriteOptions(new Command("del"))
-    .description("delete a record, or all records whose keys begin with a prefix; succeeds even if there is none")
-    .argument("<bucket>")
-    .argument("[key]")
-    .option("--prefix <text>", "all keys that begin with this text")
-    .option("--all", "the whole bucket")
-    .option("--dry-run", "only print how many records would be deleted")
-    .action(async (bucket: string, key: string | undefined, options: DeleteOptions, self: Command) => {
-      const context = contextOf(self);
-      const isMany = options.prefix !== undefined || options.all === true;
-      if ((key === undefined) !== isMany)
-        throw new CliError(EXIT.usage, "say what to delete: either a key, or --prefix, or --all for the whole bucket");
-      if (key === undefined) return deleteMany(context, bucket, options);
-      if (options.dryRun) throw new CliError(EXIT.usage, "--dry-run can only be used with --prefix or --all");
-      if (/\*|\/$/.test(key))
-        context.out.note(`this deletes only the key ${preview(key)}: for all keys with a prefix, use --prefix`);
-      const headers = writeHeaders(options);
-      printWriteResult(
-        context,
-        await context.client.request("DELETE", keyPath("/v1/kv", bucket, key, writeQuery(options)), { headers }),
-      );
-    });
-  refuseTogether(command, ["w", "context"], ["prefix", "all"]);
-  return withExamples(
-    command,
-    ["with a reason, which is stored", "kv del demo greeting --reason 'no longer needed'"],
-    ["how many records this would delete", "kv del cities --prefix FR/ --dry-run"],
-    ["all of them", "kv del cities --prefix FR/"],
-  );
-}
-
-async function deleteMany({ out, client }: Context, bucket: string, options: DeleteOptions): Promise<void> {
-  const { prefix, all, dryRun } = options;
-  const query = new URLSearchParams({ ...(prefix !== undefined && { prefix }), ...(all && { all: "true" }) });
-  const path = `/v1/kv/${encodeURIComponent(bucket)}?${query}` as const;
-  if (dryRun) {
-    const trial = await client.json("DELETE", `${path}&dryRun`);
-    out.result(trial, () => out.line(`${formatCount(trial.records)} records would be deleted`));
-    return;
-  }
-  let deletion = await client.json("DELETE", path, undefined, { headers: writeHeaders(options) });
-  const where = `/v1/operations/${deletion.id}` as const;
-  if (deletion.state === "running") out.note(`DELETE ${client.url}${where} cancels it`);
-  while (deletion.state === "running") {
-    await sleep(POLL_MS);
-    deletion = await client.get(where);
-  }
-  const { state, progress, problems } = deletion;
-  out.result(deletion, () => out.line(`${formatCount(progress.done ?? 0)} records deleted`));
-  if (state !== "done") throw new CliError(EXIT.failed, problems.join("; ") || `the deletion was ${state}`);
-}
-
 function listCommand(): Command {
   const command = new Command("ls")
     .description("list the keys of a bucket, in order")
@@ -276,15 +205,19 @@ function bucketsCommand(): Command {
       const { out, client } = contextOf(self);
       const response = await client.get("/v1/kv");
       const { missing, leftOut } = response;
-      if (missing) out.note(`the counts are missing shard ${missing.join(", ")}: no holder responds`);
-      if (leftOut)
-        out.note(`the list is missing the buckets of home ${leftOut.join(", ")}: only nodes in its regions serve them`);
-      out.result(response, () =>
+      const gaps = [
+        ...(missing ? [`the counts are missing shard ${missing.join(", ")}: no holder responds`] : []),
+        ...(leftOut
+          ? [`the list is missing the buckets of home ${leftOut.join(", ")}: only nodes in its regions serve them`]
+          : []),
+      ];
+      const print = (): void =>
         out.table(
           ["bucket", "records"],
           response.buckets.map(({ bucket, records }) => [bucket, formatCount(records)]),
-        ),
-      );
+        );
+      if (gaps.length > 0) out.partial(response, gaps, print, EXIT.unavailable);
+      else out.result(response, print);
     });
   return withExamples(command, ["what is here", "kv buckets"]);
 }

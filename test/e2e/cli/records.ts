@@ -31,7 +31,7 @@ describe("tables", () => {
   test("records are rows, a live query tells what changes, and what never ends is ended while others are served", async () => {
     const endless = ask("WITH RECURSIVE a(x) AS (SELECT 1 UNION ALL SELECT x + 1 FROM a) SELECT count(*) FROM a");
     printed("kv", "put", "stock", "a", '{"n":1,"at":{"city":"Oslo"}}', "--type", "application/json");
-    printed("table", "set", "stock", "--column", "n:integer", "--column", "city=at.city", "--index", "city");
+    printed("table", "set", "stock", "--column", "n:integer", "--column", "city:text=at.city", "--index", "city");
     await expect.poll(() => printed("table", "ls")).toContain("stock\tstock\t2\t");
     await expect.poll(() => starling(["query", "SELECT * FROM stock"]).stdout).toContain("a\t1\tOslo\t0\t–");
     const live = await fetch(`${url}/v1/query?live`, {
@@ -97,7 +97,7 @@ describe("kv", () => {
     printed("kv", "ttl", "typed", "none");
     expect(JSON.parse(printed("--json", "kv", "ttl", "typed"))).toMatchObject({ ttl: null, type: "counter" });
     expect(printed("kv", "del", "brief", "--prefix", "a/", "--dry-run")).toBe("2 records would be deleted\n");
-    expect(printed("kv", "del", "brief", "--prefix", "a/")).toBe("2 records deleted\n");
+    expect(printed("kv", "del", "brief", "--prefix", "a/", "--yes")).toBe("2 records deleted\n");
     expect(starling(["kv", "del", "brief"]).code).toBe(2);
     expect(printed("kv", "ls", "brief").split("\n")[1]).toContain("b\t");
   });
