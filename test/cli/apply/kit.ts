@@ -30,7 +30,7 @@ export class Operator {
   }
 
   /** A cluster of eu1 and us1 that asks for tokens. Commands talk to us1. */
-  static async start(options: Pick<SimClusterOptions, "tables"> = {}): Promise<Operator> {
+  static async start(options: Pick<SimClusterOptions, "tables" | "config"> = {}): Promise<Operator> {
     const config = <C>(given: C): C => ({ ...given, clients: "tokens" });
     const cluster = new SimCluster({ seed: 1, nodes: nodesIn({ eu: 1, us: 1 }), secured: true, config, ...options });
     await cluster.kernel.run(() => founded(cluster));
