@@ -1,4 +1,4 @@
-import { existsSync, rmSync, writeFileSync } from "node:fs";
+import { readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
 import { ALL } from "../runtime/config/all-variables.ts";
@@ -88,5 +88,5 @@ test("a secured cluster adds a node by its secret or on loopback, and none that 
   cluster.spawn(ap, ["--cluster.seeds", eu.gossip]);
   await says(ap, "belongs to no cluster yet");
   expect(await add(ap)).toMatchObject({ code: 0 });
-  for (const { dataDir } of [us, ap]) expect(existsSync(join(dataDir, "admin-token"))).toBe(true);
+  for (const { dataDir } of [us, ap]) expect(readFileSync(join(dataDir, "security/clients"), "utf8")).toBe("tokens\n");
 });
