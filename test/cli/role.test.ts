@@ -131,7 +131,7 @@ test("the node itself refuses failing cases, outdated versions and malformed rul
   );
 });
 
-test("role set warns of a condition whose field the records won't have", async () => {
+test("role set refuses a condition whose field the records won't have", async () => {
   const shop = new Shop(0);
   shop.node.replica.owners.featureLevel = 4;
   await shop.admin("PUT", "/v1/schemas/shop?prefix=team/", { properties: { by: true }, additionalProperties: false });
@@ -156,13 +156,13 @@ test("role set warns of a condition whose field the records won't have", async (
   }
 });
 
-test("role set warns of a right that lifts another's condition, and names the rights that it takes away", async () => {
+test("role set refuses a right that lifts another's condition, and names the rights that it takes away", async () => {
   const shop = new Shop(0);
   shop.node.replica.owners.featureLevel = 4;
   const role = commandsFor(shop);
   const said = async (other: string): Promise<string> =>
     (await role(`set member update(by={sub}):shop/team/{groups}/ ${other} --dry-run`))[1];
-  for (const other of ["write:sh", "write:shop/team/", "update(author=unchanged):shop/team/{groups}/"])
+  for (const other of ["write:sh*", "write:shop/team/", "update(author=unchanged):shop/team/{groups}/"])
     expect(await said(other)).toContain(`rights add up, and ${other} doesn't guard by`);
   for (const other of ["read", "create:shop/team/", "write:shop/team/{sub}", "write(by=unchanged):shop/team/"])
     expect(await said(other)).not.toContain("rights add up");
@@ -170,10 +170,10 @@ test("role set warns of a right that lifts another's condition, and names the ri
   expect((await role("set member read:shop/b/"))[1]).toContain("member has lost read:shop/a/");
 });
 
-test("a star in a right or in a stored prefix is accepted, with a warning that names the form that was probably meant", async () => {
+test("a star is refused in a right and accepted in a stored prefix, with the form that was probably meant", async () => {
   const shop = new Shop(0);
   const role = commandsFor(shop);
-  expect(await role("set r write:app/claim/*")).toEqual([0, expect.stringContaining("write 'write:app/claim/'")]);
+  expect(await role("set r write:app/claim/*")).toEqual([2, expect.stringContaining("write 'write:app/claim/'")]);
   expect((await role("set r read:app/*"))[1]).toContain("For all keys, write 'read:app/'");
   expect((await role("set r read:app/claim/*/total"))[1]).toContain("can fill a segment");
   expect((await role("set r write:app/claim/"))[1]).not.toContain("wildcard");

@@ -68,7 +68,7 @@ test("SQL sees the tables of those buckets alone that its caller may read", asyn
     expect(await run(disk, "table", "set", table, "--bucket", table)).toMatchObject({ code: 0 });
     await expect.poll(async () => (await run(disk, "query", `SELECT key FROM ${table}`)).stdout).toBe("key\na\n");
   }
-  await run(disk, "role", "set", "guest", "read:open");
+  await run(disk, "role", "set", "guest", "read:open*");
   const guest = (await run(disk, "token", "create", "--role", "guest")).stdout.trim();
   expect(await run(guest, "query", "SELECT key FROM open_shop")).toMatchObject({ code: 0, stdout: "key\na\n" });
   for (const sql of ['SELECT key FROM "closed_shop"', "SELECT o.key FROM open_shop o, closed_shop.closed_shop"])

@@ -1,5 +1,6 @@
 import { KIND_KEYWORD } from "../../client/app/configuration.ts";
 import { mayCover } from "../../client/app/grants.ts";
+import { coversBucket } from "../../core/metadata/bucket-rights.ts";
 import { digitsOf, exactText } from "../framework/exact-json.ts";
 import { preview } from "../output/output.ts";
 import { type ItemOf, ofKind, pathOf, placeOf, schemaIn } from "./items.ts";
@@ -45,9 +46,9 @@ function abandonedRecords(plan: Plan): Mistake[] {
 }
 
 function hasRightTo(role: ItemOf<"role"> | undefined, { name, prefix = "" }: ItemOf<"schema">): boolean {
-  return (role?.value ?? []).some(({ bucketPrefix, keyPattern }) => {
-    if (keyPattern === undefined) return name.startsWith(bucketPrefix);
-    return bucketPrefix === name && mayCover(keyPattern, prefix);
+  return (role?.value ?? []).some((grant) => {
+    if (grant.keyPattern === undefined) return coversBucket(grant, name);
+    return grant.bucketPrefix === name && mayCover(grant.keyPattern, prefix);
   });
 }
 

@@ -73,7 +73,7 @@ it("a user's JWT has the user's rules, and AUTH renews it on an open connection"
   secured(async (c, admin) => {
     const wallMs = (): number => c.member("eu").node?.clock.wallMs() ?? 0;
     const issuer = simulatedIssuer(c.kernel, wallMs);
-    await tokenFor(admin, "user", "write:redis/cart/{sub}/");
+    await admin("PUT /v1/roles/user", { grants: [grantOf("write:redis/cart/{sub}/")] });
     await admin("PUT /v1/issuers/shop", { ...trustIn(issuer, "user"), skewMs: 1_000 });
     const jwt = (): string => issuer.token("ada", { exp: Math.floor(wallMs() / 1_000) + 10 });
     const [renewing, expiring] = [await loggedIn(c, jwt()), await loggedIn(c, jwt())];

@@ -61,7 +61,7 @@ test("a refused delete of a record that its author could not see doesn't pass fo
   const cart = copy.at("cart/bob/1");
   await cart.delete();
   await kit.until(copy, () => copy.refused.length === 1);
-  await setRole(["read:shop", "write:shop/cart/"].map((right) => grantOf(right) as Grant));
+  await setRole(["read:shop*", "write:shop/cart/"].map((right) => grantOf(right) as Grant));
   await kit.until(copy, () => cart.now !== undefined);
   await copy.refused[0]?.again();
   await kit.settled(copy);
@@ -126,7 +126,7 @@ test("a person who may read nothing any more keeps only her refused edits, and c
 
 test("after a refused delete, the edits of the new record with that key don't land on the old one", async () => {
   const { kit, setRole } = await customers();
-  await setRole(["read:shop", "create:shop/cart/", "update:shop/cart/"].map((right) => grantOf(right) as Grant));
+  await setRole(["read:shop*", "create:shop/cart/", "update:shop/cart/"].map((right) => grantOf(right) as Grant));
   const copy = await kit.opened();
   await kit.goOffline(copy);
   await copy.at("cart/bob/1").delete();
@@ -138,7 +138,7 @@ test("after a refused delete, the edits of the new record with that key don't la
 
 test("edits of a record whose creation rules refuse don't land on somebody else's record with that key", async () => {
   const { kit, setRole } = await customers();
-  await setRole(["read:shop", "write(note=unchanged):shop/cart/"].map((right) => grantOf(right) as Grant));
+  await setRole(["read:shop*", "write(note=unchanged):shop/cart/"].map((right) => grantOf(right) as Grant));
   const copy = await kit.opened();
   await kit.goOffline(copy);
   const present = { onlyIf: "present" } as const;

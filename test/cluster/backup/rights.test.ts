@@ -26,6 +26,7 @@ const restored = (state: ControlState, newest: ControlState) =>
   rightsAfterRestore({ state, newest, withTokens: true, nowMs: NOW_MS });
 const read = (bucketPrefix: string): Grant => ({ verb: "read", bucketPrefix });
 const write = (bucketPrefix: string): Grant => ({ verb: "write", bucketPrefix });
+const ONE_BUCKET: Grant = { ...read("shop"), exact: true };
 const CART: Grant = { verb: "write", bucketPrefix: "shop", keyPattern: "cart/{sub}/" };
 
 describe("a restore as of an earlier moment", () => {
@@ -55,6 +56,8 @@ describe("a restore as of an earlier moment", () => {
     ["a grant that was taken away", [read(""), write("")], [read("")], [read("")]],
     ["a grant that was narrowed", [write("")], [write("shop")], [write("shop")]],
     ["a grant that was widened", [write("shop")], [write(""), read("")], [write("shop")]],
+    ["a prefix that became one bucket", [read("shop")], [ONE_BUCKET], [ONE_BUCKET]],
+    ["one bucket that became a prefix", [ONE_BUCKET], [read("shop")], [ONE_BUCKET]],
     ["a bucket that became a rule on keys", [read(""), write("")], [CART], [CART]],
     ["a rule on keys that became a bucket", [CART], [read("shop"), write("shop")], [CART]],
     ["a rule on keys whose reading was taken away", [CART], [write("shop")], []],

@@ -75,7 +75,8 @@ describe.each<[string, number, CallerName[]]>([
   beforeAll(async () => {
     for (const shop of [empty, full]) {
       const made = new Map<string, string>();
-      for (const caller of callers) made.set(caller, await CALLERS[caller].signIn(shop));
+      // The API would refuse tokens that share `{sub}` with users. So the user comes last, whose issuer is stored without that check.
+      for (const caller of callers.toReversed()) made.set(caller, await CALLERS[caller].signIn(shop));
       tokens.set(shop, made);
       ada = { who: "ada", ...(await shop.fill("ada")) };
     }

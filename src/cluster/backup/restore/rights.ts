@@ -1,3 +1,4 @@
+import { coversBucketsOf } from "../../../core/metadata/bucket-rights.ts";
 import { canonicalJson } from "../../../core/metadata/codec.ts";
 import type { Issuer } from "../../../core/metadata/issuers.ts";
 import { type AccessRole, type ApiToken, MAX } from "../../../core/metadata/schemas.ts";
@@ -71,9 +72,7 @@ function commonRole(then: AccessRole, now: AccessRole): AccessRole {
 /** True if `grants` allow everything that `grant` allows. In doubt the result is false, which restores fewer rights. */
 function allow(grants: readonly Grant[], grant: Grant): boolean {
   if (grants.some((candidate) => canonicalJson(candidate) === canonicalJson(grant))) return true;
-  const wide = grants.filter(
-    (candidate) => candidate.keyPattern === undefined && grant.bucketPrefix.startsWith(candidate.bucketPrefix),
-  );
+  const wide = grants.filter((candidate) => candidate.keyPattern === undefined && coversBucketsOf(candidate, grant));
   // A rule that lets somebody write keys also lets them read these keys.
   const verbs = grant.keyPattern !== undefined && grant.verb === "write" ? ["read", "write"] : [grant.verb];
   return verbs.every((verb) => wide.some((candidate) => candidate.verb === verb));
