@@ -126,7 +126,7 @@ describe("the backups of a shard", () => {
       { everyMs: HOUR_MS },
     ));
 
-  it("are made few at a time, and cost a quiet shard seven requests in an interval", () => {
+  it("are made few at a time, and cost a quiet shard seven requests in an interval, and the checks of hashes", () => {
     const requests: string[] = [];
     let [open, most] = [0, 0];
     const extras = watching((verb, name) => {
@@ -146,7 +146,8 @@ describe("the backups of a shard", () => {
         requests.length = 0;
         await c.kernel.sleep(everyMs);
         const count = (verb: string): number => requests.filter((one) => one === verb).length / shards;
-        expect([count("list"), count("get"), count("put")]).toEqual([3, 3, 1]);
+        // The chain has five files, whose hashes are checked: two manifests, rows, a table of runs and the configuration.
+        expect([count("list"), count("get"), count("put")]).toEqual([3, 3 + 5, 1]);
         expect(most).toBeLessThanOrEqual(2 * SHARDS_AT_ONCE);
         const found = await archiveIn(c, "eu").shards();
         expect(new Set(found.map(({ names }) => names.at(-1)?.split("-")[1]))).toEqual(new Set(c.names));
