@@ -146,6 +146,8 @@ it.each([false, true])("backups fail until an object without bytes is deleted (i
       const eu = new Client(c, "eu");
       const verified = () => verifyCluster(archiveIn(c, "b"), placesOf(c, "b"), "sizes");
       await backUpNow(c, "eu");
+      // The first scheduled backup may still be running, and would store the chunks before they are lost.
+      await c.kernel.sleep(5_000);
       const lost = expect.stringContaining("the bytes of 1 live objects");
       await eu.ask("PUT /box");
       await eu.ask("PUT /box/lost", content("lost"));
