@@ -48,9 +48,9 @@ export const ofTheShares: readonly Mutant[] = [
     "needsMajority: !op.sellAlone",
     "needsMajority: request.idempotencyKey !== undefined",
   ]),
-  transfers("stock-sold-by-its-creation", opening(/not sold by a minority/), [
-    "if (reached.every(Boolean)) return",
-    "if (reached) return",
+  transfers("stock-sold-by-its-creation", opening(/not sold in the request/), [
+    "return selling.length > 0 ?",
+    "return selling.length < 0 ?",
   ]),
   counter("stock-sells-what-a-decrement-took", opening(/no sale takes what they took/), [
     "if (reserved > 0n && !isOwed)",

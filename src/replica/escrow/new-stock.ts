@@ -56,7 +56,7 @@ export function withNewStocks(batch: readonly ClientWrite[]): readonly ClientWri
 }
 
 /** The requests that sell from a counter that they create, or that an earlier request of their atomic batch creates. Such
- *  a sale can't wait for the opening, so the node must reach a majority before it writes. */
+ *  a sale can't wait for the opening, so it is refused. */
 export function sellingNewStock(requests: readonly ClientWrite[], isAtomic: boolean, owners: Owners): ClientWrite[] {
   if (!requests.some(({ ops }) => ops.some(createsStock))) return [];
   const created = new Map<string, { readonly min: bigint | null; readonly max: bigint | null }>();

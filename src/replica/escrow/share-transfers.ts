@@ -1,6 +1,6 @@
 import type { Held, Row, Side } from "../../../crdt/index.ts";
 import { boundedIn, OutOfBounds } from "../../../crdt/index.ts";
-import { present } from "../../core/kernel/assert.ts";
+import { InputError, present } from "../../core/kernel/assert.ts";
 import { type NodeId, parseNodeId } from "../../core/kernel/ids.ts";
 import { sleep } from "../../runtime/async/sleep.ts";
 import { within } from "../../runtime/async/timeout.ts";
@@ -50,8 +50,8 @@ const REOPEN_MS = 50;
 const SIDES = ["down", "up"] as const;
 const STILL_FETCHING =
   "this node is still fetching its share from the nodes that hold the rest of the counter. Nothing was written: retry, or use another node";
-const NO_MAJORITY =
-  "this request sells from a stock that it creates, and this node can't reach a majority of the nodes, which may have the same stock. Nothing was written: retry, use another node, or create the stock with `sellAlone`";
+const SELLS_NEW_STOCK =
+  "this request sells from a stock that it creates, so another node could sell the same stock meanwhile. Nothing was written: sell in a second request, or create the stock with `sellAlone`";
 
 export interface EscrowTransfersOptions extends ShareExchangeOptions {
   readonly node: NodeId;
@@ -124,21 +124,17 @@ export class EscrowTransfers {
    *  give. */
   write(requests: readonly ClientWrite[], isAtomic = false): Promise<(Accepted | Error)[]> {
     const selling = sellingNewStock(requests, isAtomic, this.#options.owners);
-    return selling.length > 0 ? this.#writeWithMajority(requests, isAtomic, selling) : this.#write(requests, isAtomic);
+    return selling.length > 0 ? this.#writeExcept(selling, requests, isAtomic) : this.#write(requests, isAtomic);
   }
 
-  /** Refuses the requests in `selling` unless this node reaches a majority first. */
-  async #writeWithMajority(
+  async #writeExcept(
+    selling: readonly ClientWrite[],
     requests: readonly ClientWrite[],
     isAtomic: boolean,
-    selling: readonly ClientWrite[],
   ): Promise<(Accepted | Error)[]> {
-    const partitions = new Set(selling.map((request) => this.#options.pipeline.place(request).partition));
-    const reached = await Promise.all([...partitions].map((id) => this.exchange.opener.reachesMajority(id, FIND_MS)));
-    if (reached.every(Boolean)) return this.#write(requests, isAtomic);
     const others = isAtomic ? [] : requests.filter((request) => !selling.includes(request));
     const results = others.length > 0 ? await this.#write(others, false) : [];
-    return requests.map((request) => results[others.indexOf(request)] ?? new Unavailable("catching-up", NO_MAJORITY));
+    return requests.map((request) => results[others.indexOf(request)] ?? new InputError("bad-bounds", SELLS_NEW_STOCK));
   }
 
   async #write(given: readonly ClientWrite[], isAtomic: boolean): Promise<(Accepted | Error)[]> {

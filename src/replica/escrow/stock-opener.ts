@@ -35,8 +35,8 @@ export interface StockOpenerOptions {
 /** One attempt to open a counter. */
 interface Attempt {
   readonly partition: number;
-  /** The dot that stores the unopened share. Null if the counter isn't created yet. */
-  readonly dot: Dot | null;
+  /** The dot that stores the unopened share. */
+  readonly dot: Dot;
   /** The peers that have the dot, and whose earlier writes are here. True for those that count in a majority: a node
    *  that has just started may have forgotten a rival (peers/quorum-fence.ts). */
   readonly witnesses: Map<NodeId, boolean>;
@@ -98,18 +98,6 @@ export class StockOpener {
     return isForSale && !this.#isStopped && this.#write(counter, share, "none");
   }
 
-  /** Resolves with true once this node has the earlier writes of a majority of the owners, and so each counter that was
-   *  opened in this partition. */
-  async reachesMajority(partition: number, timeoutMs: number): Promise<boolean> {
-    const { env, peers } = this.#options;
-    const attempt: Attempt = { partition, dot: null, witnesses: new Map(), isOver: false };
-    for (const peer of peers.outgoing) void this.#ask(peer, attempt);
-    const isReached = (): boolean => this.#witnessesOf(attempt) !== "none";
-    await pollUntil(env, () => this.#isStopped || isReached(), timeoutMs);
-    attempt.isOver = true;
-    return isReached();
-  }
-
   #witnessesOf({ partition, witnesses }: Attempt): Witnesses {
     const { owners, peers } = this.#options;
     if (owners.notServing !== null || owners.mayBeMore()) return "none";
@@ -133,7 +121,7 @@ export class StockOpener {
     if (!vector) return;
     const isHere = async (): Promise<boolean> => (await waiting.wait([{ partition, vector }], PUSHED_MS)).length === 0;
     if (!(await isHere())) await peer.sync(true);
-    else if (!dot || vector.covers(dot)) witnesses.set(peer.node, isCaughtUp);
+    else if (vector.covers(dot)) witnesses.set(peer.node, isCaughtUp);
   }
 
   /** The transaction decides whether the witnesses suffice, because a rival may arrive until then. */

@@ -147,7 +147,10 @@ export const ESCROW: Kind = {
     ),
   },
   bucket: PLAIN,
-  plant: (site) => withOps({ op: "bound", value: 9, min: 0 }, { op: "take", by: 2 })(site, `${PLAIN}/stock`),
+  async plant(site) {
+    await withOps({ op: "bound", value: 9, min: 0 })(site, `${PLAIN}/stock`);
+    await withOps({ op: "take", by: 2 })(site, `${PLAIN}/stock`);
+  },
   observe: async (site) => ({
     eight: (await take(site, "stock", 8)).status,
     seven: (await take(site, "stock", 7)).status,

@@ -174,29 +174,26 @@ describe("a new stock", () => {
       await shop.expectStock("minority", 100);
     }));
 
-  it("is not sold by a minority in the request or the atomic batch that creates it, except with sellAlone", () =>
+  it("is not sold in the request or the atomic batch that creates it, because two such requests would both succeed", () =>
     inShop(async (shop) => {
-      shop.cutRegion("ap");
       const take = [{ op: "take", by: 10 }];
       const item = (key: string, list: object[]): object => ({ action: "ops", bucket: "b", key, ops: list });
       const batch = async (query: string, ...items: object[]): Promise<string> =>
         said(await sendJson(shop, "ap", "POST", `/v1/batch${query}`, { items }));
-      expect(await said(await ops(shop, "ap", "stock", [...bound(10), ...take]))).toMatch(/^503 .*majority.*sellAlone/);
-      expect(await batch("?atomic", item("stock", bound(10)), item("stock", take))).toMatch(/^503 .*majority/);
+      expect(await said(await ops(shop, "ap", "stock", [...bound(10), ...take]))).toMatch(/^400 .*second request/);
+      expect(await batch("?atomic", item("stock", bound(10)), item("stock", take))).toMatch(/^400 .*second request/);
       expect(await batch("", item("stock", [...bound(10), ...take]), item("other", bound(7)))).toMatch(
-        /^200 .*majority.*"value":7/,
+        /^200 .*second request.*"value":7/,
       );
-      expect(await said(await ops(shop, "ap", "alone", [...alone(10), ...take]))).toBe("200 0");
       expect(await everywhere(shop, "stock")).toEqual([404, 404, 404]);
-      expect(await said(await ops(shop, "eu", "stock", [...bound(10), ...take]))).toBe("200 0");
     }));
 
-  it("can be sold from in the request or the atomic batch that creates it, and held afterwards", () =>
+  it("with sellAlone can be sold in the request or the atomic batch that creates it, and held afterwards", () =>
     inShop(async (shop) => {
       const take = [{ op: "take", by: 30 }];
-      expect(await said(await ops(shop, "eu", "one", [...bound(100), ...take], "", keyed("one")))).toBe("200 70");
-      expect((await ops(shop, "eu", "small", [...bound(10), ...take])).status).toBe(409);
-      const items = [bound(100), take].map((list) => ({ action: "ops", bucket: "b", key: "batch", ops: list }));
+      expect(await said(await ops(shop, "eu", "one", [...alone(100), ...take], "", keyed("one")))).toBe("200 70");
+      expect((await ops(shop, "eu", "small", [...alone(10), ...take])).status).toBe(409);
+      const items = [alone(100), take].map((list) => ({ action: "ops", bucket: "b", key: "batch", ops: list }));
       expect(await said(await sendJson(shop, "eu", "POST", "/v1/batch?atomic", { items }))).toMatch(/^200 /);
       const hold = { op: "take", counter: { bucket: "b", key: "batch" }, by: 20 };
       expect(await said(await sendJson(shop, "eu", "POST", "/v1/holds/b/cart?ttl=10m", hold))).toMatch(/^20/);
