@@ -45,7 +45,8 @@ function jsonTypesAt(schema: unknown, path: readonly string[]): unknown[] {
   if (type === "null" || (name === undefined && type !== undefined)) return [type].flat();
   if (name !== undefined && properties && Object.hasOwn(properties, name)) return jsonTypesAt(properties[name], rest);
   const listed = "const" in values ? [values.const] : values.enum;
-  if (name === undefined && Array.isArray(listed)) return listed.map((value) => (value === null ? "null" : typeof value));
+  if (name === undefined && Array.isArray(listed))
+    return listed.map((value) => (value === null ? "null" : typeof value));
   const branches = anyOf ?? oneOf;
   return Array.isArray(branches) ? branches.flatMap((branch) => jsonTypesAt(branch, path)) : [undefined];
 }

@@ -23,7 +23,8 @@ export const BOUNDED_COUNTERS_ERRORS: ErrorSubject = {
         {
           type: "bad-bounds",
           status: [400],
-          cause: "The counter has no bound, or its value is outside its bounds, or the request that creates it also sells from it.",
+          cause:
+            "The counter has no bound, or its value is outside its bounds, or the request that creates it also sells from it.",
           remedy: "Give `min`, `max` or both, and a value within them. Sell in a second request.",
         },
         {
