@@ -13,7 +13,7 @@ import { formatSpan } from "../output/format.ts";
 import type { Output } from "../output/output.ts";
 import type { DevCluster, DevListener } from "./dev-cluster.ts";
 import { checkNotRunning, removeDevData, startDevCluster } from "./dev-cluster.ts";
-import { devIssuerUrl, nameDevIssuer, startDevIssuer } from "./dev-issuer.ts";
+import { devIssuerUrl, nameDevIssuer, startDevIssuer, untilNodesHaveIssuer } from "./dev-issuer.ts";
 import { changeRules, type NetworkRules, withCuts } from "./dev-network.ts";
 import { checkBasePort, DEV_HOST, ensurePlan, readPlan } from "./dev-plan.ts";
 import { devDelaysMs, parseRegionCount, REGIONS_MAX, REGIONS_MIN } from "./dev-regions.ts";
@@ -143,7 +143,11 @@ async function runDev(options: DevOptions, main: string, out: Output): Promise<v
     return null;
   };
   // Start the issuer first, because the nodes fetch its keys when they start.
-  const trial = await startDevIssuer(plan).catch(noSignIn);
+  let allowSignIns = (): void => {};
+  const registered = new Promise<void>((resolve) => {
+    allowSignIns = resolve;
+  });
+  const trial = await startDevIssuer(plan, registered).catch(noSignIn);
   const cluster = await startDevCluster(plan, main, listenerOf(out), stopping.signal).catch(async (error: unknown) => {
     await trial?.close();
     throw error;
@@ -151,6 +155,8 @@ async function runDev(options: DevOptions, main: string, out: Output): Promise<v
   const ended = new AbortController();
   try {
     const issuer = trial && (await nameDevIssuer(plan, trial.issuer.url).then(() => trial.issuer.url, noSignIn));
+    if (issuer) await untilNodesHaveIssuer(plan);
+    allowSignIns();
     const target = {
       plan,
       issuerUrl: devIssuerUrl(plan),

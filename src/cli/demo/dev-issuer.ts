@@ -1,3 +1,4 @@
+import { setTimeout as sleep } from "node:timers/promises";
 import type { ResponseAt } from "../../api/http/response-types.ts";
 import type { WrittenGrant } from "../../security/auth/grant-text.ts";
 import type { Problem } from "../framework/http-client.ts";
@@ -15,10 +16,21 @@ export const TRIAL_GRANTS: readonly WrittenGrant[] = [
   { verb: "write", bucketPrefix: "shop", keyPattern: "cart/{sub}/" },
 ];
 const TIMEOUT_MS = 15_000;
+const POLL_MS = 20;
 
 /** Runs the dev cluster's trial issuer. Its keys come from the cluster's salt, so tokens survive restarts. Rejects if its port is taken. */
-export function startDevIssuer({ basePort, salt }: DevPlan): Promise<ServedIssuer> {
-  return serveTrialIssuer(basePort + PORT_AFTER_BASE, salt);
+export function startDevIssuer({ basePort, salt }: DevPlan, registered?: Promise<void>): Promise<ServedIssuer> {
+  return serveTrialIssuer(basePort + PORT_AFTER_BASE, salt, registered);
+}
+
+/** Resolves when each node that responds has an issuer, or after a timeout. */
+export async function untilNodesHaveIssuer({ nodes }: DevPlan): Promise<void> {
+  const signal = AbortSignal.timeout(TIMEOUT_MS);
+  const lacksIssuer = async (url: string): Promise<boolean> => {
+    const response = await fetch(`${url}/v1/issuers`, { signal });
+    return ((await response.json()) as Partial<ResponseAt<"GET", "/v1/issuers">>).issuers?.length === 0;
+  };
+  for (const { url } of nodes) while (await lacksIssuer(url).catch(() => false)) await sleep(POLL_MS);
 }
 
 export function devIssuerUrl({ basePort }: DevPlan): string {

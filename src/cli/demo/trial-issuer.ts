@@ -114,13 +114,15 @@ export interface ServedIssuer {
 }
 
 /** Serves a trial issuer on loopback, to programs and pages of this machine only. Rejects if the port is taken.
- *  @param port 0 picks any free port */
-export async function serveTrialIssuer(port: number, seed: string): Promise<ServedIssuer> {
+ *  @param port 0 picks any free port
+ *  @param registered sign-ins wait for this, because an open node that knows no issuer gives a user all rights */
+export async function serveTrialIssuer(port: number, seed: string, registered?: Promise<void>): Promise<ServedIssuer> {
   const server = createServer();
   await new Promise<void>((resolve, reject) => server.once("error", reject).listen(port, HOST, resolve));
   const issuer = new TrialIssuer(`http://${HOST}:${(server.address() as { port: number }).port}`, seed, Date.now);
-  server.on("request", (request, response) => {
+  server.on("request", async (request, response) => {
     const { method = "GET", url = "/", headers } = request;
+    if (url.startsWith("/token")) await registered;
     const isLocal = isOfThisMachine(request);
     const { status, body } = isLocal ? issuer.answer(method, url) : json(403, { error: "access_denied" });
     response.writeHead(status, {
