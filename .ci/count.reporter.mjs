@@ -5,6 +5,12 @@ import { format } from "node:util";
  *  wall time and CPU time of each file, and what failed with its first reason. What failed outside of tests counts too: a file or a hook
  *  that threw, an error that nobody caught. */
 export default class CountReporter {
+  /** Vitest prints the reasons only at the end of a run, which can take half an hour. */
+  onTestCaseResult(test) {
+    const { state, errors } = test.result();
+    if (state === "failed") console.log(`ci: ${line(test, errors).slice(0, 2_000)}`);
+  }
+
   onTestRunEnd(modules, unhandledErrors) {
     const tests = modules.flatMap((module) => [...module.children.allTests()]);
     const suites = modules.flatMap((module) => [module, ...module.children.allSuites()]);

@@ -14,6 +14,7 @@ const BY_SUBJECT: Readonly<Record<string, readonly string[]>> = {
     "backup-archive",
     "backup-roles",
     "backup-s3",
+    "restore-access",
     "restore-twice",
     "restore-devices",
     "replay",
