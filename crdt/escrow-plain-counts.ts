@@ -1,9 +1,7 @@
 import { isOfCounter } from "./content.ts";
 import { counter } from "./counter.ts";
 import { counting, isDeleted, sharesIn } from "./escrow-state.ts";
-import { samePath } from "./path.ts";
-import { type Cell, findCells, hasKind, type Row } from "./row.ts";
-import type { BackOp, Op } from "./write.ts";
+import type { Cell } from "./row.ts";
 
 // Plain counts: how a counter with bounds includes the increments and decrements of nodes that didn't have it yet.
 //
@@ -45,22 +43,4 @@ export function plainCountsAmong(all: readonly Cell[]): readonly Cell[] {
   return [...byPath.values()].flatMap((cells) =>
     plainSumIn(cells) === null ? [] : cells.filter(({ content }) => isOfCounter(content)),
   );
-}
-
-/** Tells each increment of a counter with bounds what is reserved on its side. */
-export function withReserves<T extends Op | BackOp>(stored: Row, shown: () => Row, ops: readonly T[]): readonly T[] {
-  if (!ops.some((op) => "slot" in op && op.slot.op === "increment") || !mayHavePlainCounts(stored)) return ops;
-  const cells = findCells(shown(), "share", ...PLAIN_KINDS);
-  const recreated = ops.flatMap((op) => ("slot" in op && op.slot.op === "bound" ? [op.path] : []));
-  return ops.map((op) => {
-    if (!("slot" in op) || op.slot.op !== "increment" || recreated.some((path) => samePath(path, op.path))) return op;
-    const sum = plainSumIn(cells.filter(({ path }) => samePath(path, op.path))) ?? 0n;
-    return sum * op.slot.by > 0n ? { ...op, slot: { ...op.slot, reserved: sum < 0n ? -sum : sum } } : op;
-  });
-}
-
-const PLAIN_KINDS = ["counter", "past", "ranges", "reset"] as const;
-
-function mayHavePlainCounts(row: Row): boolean {
-  return hasKind(row, "share") && PLAIN_KINDS.some((kind) => hasKind(row, kind));
 }

@@ -3,7 +3,7 @@ import type { Context } from "../context.ts";
 import { writeAllWithFiles, writeWithFiles } from "../files/file-writes.ts";
 import type { Origin } from "../files/references.ts";
 import type { LocalShard } from "../local-shard.ts";
-import { refusingSetsInUse, setsInUse } from "../rules/set-creation.ts";
+import { refusingSetsInUse, setsInUse } from "./set-creation.ts";
 
 // The way into the replica for each client write that may create a record. It first makes the lookups that the caller's rules need.
 

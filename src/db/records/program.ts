@@ -11,8 +11,8 @@ import type { Context } from "../context.ts";
 import { withoutFiles } from "../files/file-writes.ts";
 import { checkKey } from "../keys.ts";
 import { type LocalShard, partitionOfKey } from "../local-shard.ts";
-import { refusingSetsInUse, type SetsInUse, setsInUse } from "../rules/set-creation.ts";
 import { mustBeTogether } from "./colocation.ts";
+import { refusingSetsInUse, type SetsInUse, setsInUse } from "./set-creation.ts";
 import { awaitLevel, requestOf, stateOf, type Update, writeOf } from "./update.ts";
 
 // An atomic read-modify-write over several records of one shard, for requests whose next step depends on the results

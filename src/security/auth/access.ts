@@ -6,6 +6,7 @@ import { sizesOf } from "../../core/kernel/memory-sizes.ts";
 import { ProblemError } from "../../core/kernel/problem-error.ts";
 import type { ApiToken } from "../../core/metadata/schemas.ts";
 import type { ControlState } from "../../core/metadata/state.ts";
+import { isHashOfToken } from "../../core/metadata/token-hashes.ts";
 import { Unavailable } from "../../replica/api.ts";
 import { JOBS_PER_TURN, Pace } from "../../runtime/async/pace.ts";
 import type { Config } from "../../runtime/config/types.ts";
@@ -18,7 +19,6 @@ import { Persons, type PersonsDeps } from "./persons.ts";
 import { ANONYMOUS, EVERYBODY, Principal } from "./principal.ts";
 import type { MeteredRequest } from "./rate-limiter.ts";
 import { releaseConnection } from "./rate-limiter.ts";
-import { isHashOfToken } from "./s3-secret.ts";
 import { lookupsOf, SetLookups } from "./set-lookups.ts";
 import { StreamBudget } from "./stream-budget.ts";
 

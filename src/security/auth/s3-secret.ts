@@ -1,35 +1,11 @@
-import { concatBytes, fromHex, toHex, utf8 } from "../../core/kernel/bytes.ts";
-import type { Sha256 } from "../../core/kernel/hashing.ts";
-import { equalMacs, MAC_BYTES, Mac } from "../../core/kernel/mac.ts";
-import type { ApiToken } from "../../core/metadata/schemas.ts";
+import { concatBytes, toHex, utf8 } from "../../core/kernel/bytes.ts";
+import { MAC_BYTES, Mac } from "../../core/kernel/mac.ts";
+import { type HashedToken, hasS3Secret } from "../../core/metadata/token-hashes.ts";
 import type { Config } from "../../runtime/config/types.ts";
 import type { Env } from "../../runtime/env/env.ts";
 
-// S3 clients sign with a secret that the node must know, but the cluster keeps only the hashes of tokens. So the secret
-// is derived from the token's hash and the cluster's salt, and expires with its token.
-//
-// An unencrypted backup has the salt, so it must not have that hash. It has a second hash instead:
-//
-//   token  →  hash  →  second hash
-//              ↓
-//           S3 secret
-//
-// A cluster that was restored with the second hash still recognises the token, but can't derive its S3 secret.
-
-type HashedToken = Pick<ApiToken, "token" | "hash">;
-
-/** Replaces the first 64 bits of a second hash. A first hash has them by chance once in 2^64 tokens. */
-const SECOND_HASH_MARK = "0".repeat(16);
-
-export function hasSecondHash({ hash }: Pick<ApiToken, "hash">): boolean {
-  return hash.startsWith(SECOND_HASH_MARK);
-}
-
-function hasS3Secret(token: HashedToken): boolean {
-  return !token.token.startsWith("cert-") && !hasSecondHash(token);
-}
-
-/** Null for the token of a certificate, and for a token that was restored from an unencrypted backup. */
+/** Derives a token's S3 secret from its hash and the cluster's salt. Null for the token of a certificate, and for a token that was
+ *  restored from an unencrypted backup. */
 export function s3SecretOf(
   { env, config }: { readonly env: Pick<Env, "sha256">; readonly config: Pick<Config, "cluster"> },
   token: HashedToken,
@@ -37,19 +13,4 @@ export function s3SecretOf(
   if (!hasS3Secret(token)) return null;
   const mac = new Mac(env.sha256, env.sha256(concatBytes([utf8("secret keys of S3"), config.cluster.salt])));
   return toHex(mac.end(mac.begin().text(token.hash)).finish().slice(-MAC_BYTES));
-}
-
-/** Returns the token in a form from which no S3 secret can be derived. */
-export function withoutS3Secret(sha256: Sha256, token: ApiToken): ApiToken {
-  return hasS3Secret(token) ? { ...token, hash: secondHashOf(sha256, fromHex(token.hash)) } : token;
-}
-
-/** Compares in constant time. @param hash the SHA-256 of the token that a client has presented */
-export function isHashOfToken(sha256: Sha256, hash: Uint8Array, known: Pick<ApiToken, "hash">): boolean {
-  return equalMacs(hasSecondHash(known) ? fromHex(secondHashOf(sha256, hash)) : hash, fromHex(known.hash));
-}
-
-function secondHashOf(sha256: Sha256, hash: Uint8Array): string {
-  const digits = toHex(sha256(concatBytes([utf8("token in a backup"), hash])));
-  return SECOND_HASH_MARK + digits.slice(SECOND_HASH_MARK.length);
 }

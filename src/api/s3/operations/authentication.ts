@@ -1,5 +1,6 @@
+import { hasSecondHash } from "../../../core/metadata/token-hashes.ts";
 import { UNAUTHENTICATED } from "../../../security/auth/principal.ts";
-import { hasSecondHash, s3SecretOf } from "../../../security/auth/s3-secret.ts";
+import { s3SecretOf } from "../../../security/auth/s3-secret.ts";
 import type { GatewayParts } from "../../gateway/gateway.ts";
 import type { HttpRequest } from "../../listener/request.ts";
 import { s3Error } from "../wire/errors.ts";

@@ -4,7 +4,7 @@ import { versionOfRole } from "../../../core/metadata/access-commands.ts";
 import { encodeState } from "../../../core/metadata/codec.ts";
 import type { ApiToken } from "../../../core/metadata/schemas.ts";
 import type { ControlState } from "../../../core/metadata/state.ts";
-import { withoutS3Secret } from "../../../security/auth/s3-secret.ts";
+import { withoutS3Secret } from "../../../core/metadata/token-hashes.ts";
 
 // The part of the cluster's metadata that goes into a backup.
 

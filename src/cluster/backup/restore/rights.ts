@@ -3,7 +3,7 @@ import { canonicalJson } from "../../../core/metadata/codec.ts";
 import type { Issuer } from "../../../core/metadata/issuers.ts";
 import { type AccessRole, type ApiToken, MAX } from "../../../core/metadata/schemas.ts";
 import { type ControlState, sorted } from "../../../core/metadata/state.ts";
-import { hasSecondHash } from "../../../security/auth/s3-secret.ts";
+import { hasSecondHash } from "../../../core/metadata/token-hashes.ts";
 
 // Pure: the access rights of a restored cluster. A right is restored only if it existed at the restore time and still exists in the newest
 // backup. An operator may restore because a token has leaked: the token must stay revoked, and the thief's later grants must not return.
