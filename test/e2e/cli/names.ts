@@ -85,7 +85,7 @@ const CASES: readonly (readonly [line: string, code: number, said: RegExp])[] = 
   ["policy set shop region-order --regions eu,ue", 0, REGION],
   ["policy simulate shop region-order --regions ue", 0, REGION],
   ["conflicts ls --region ue", 0, REGION],
-  ["conflicts resolve --all --take ue", 0, REGION],
+  ["conflicts resolve --all --bucket eu-shop --take ue", 0, REGION],
   ["doc history shop d --region ue", 0, REGION],
   ["token create --join --region ue", 0, REGION],
   ["home set x --regions ue=1", 4, REGION],
