@@ -85,7 +85,7 @@ describe("a node that joined, and reaches nobody", () => {
     const status = (await (await fetch(`${ap.url}/cluster/status`)).json()) as { state: string; checks: unknown };
     expect(status.state).toBe("unavailable");
     expect(JSON.stringify(status.checks)).not.toContain("reads and writes continue");
-    expect((await fetch(`${ap.url}/v1/config`)).status).toBe(404);
+    expect((await fetch(`${ap.url}/v1/config`)).status).toBe(503);
     await cluster.start("us");
     await cluster.start("eu");
     await cluster.isActive("ap", ap);

@@ -218,9 +218,9 @@ function routeTable(api: Api, routes: readonly Route[]): Table {
   });
   for (const route of routes) {
     if (isUnder(KV, route.path)) continue;
-    const { right } = route;
     table.on(route.method.toUpperCase(), honoPath(route.path), async (c) => {
       c.env.route = route.path;
+      const right = route.explainsWait && api.access.whyUndecided !== undefined ? "open" : route.right;
       if (right !== "open") {
         const waiting = authenticate(api, c.env.call);
         if (waiting) await waiting;

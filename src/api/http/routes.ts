@@ -364,6 +364,7 @@ function clusterRoutes(api: Api): Route[] {
       ),
       id: "getStatus",
       right: "known",
+      explainsWait: true,
       response: "cluster.status",
     },
     {
@@ -388,6 +389,7 @@ function clusterRoutes(api: Api): Route[] {
       ...get("/cluster/health", "Returns the health checks of this node", (call) => clusterHealth(api, call)),
       id: "getHealth",
       right: "known",
+      explainsWait: true,
       response: { 200: "cluster.health", 503: "cluster.health" },
       answers: { 200: "all checks pass", 503: "at least one check fails" },
     },

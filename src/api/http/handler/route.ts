@@ -23,6 +23,8 @@ export interface Route {
   /** The operation's id in OpenAPI: the name of its method in generated clients. */
   readonly id: string;
   readonly right: Right;
+  /** The route says what a node is waiting for. So it stays open while the node can't tell yet whether clients need a token. */
+  readonly explainsWait?: true;
   readonly summary: string;
   readonly query?: readonly string[];
   /** The parameters in `query` without which each request is refused. */
