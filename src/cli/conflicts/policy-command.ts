@@ -142,7 +142,7 @@ async function confirmSettling(client: NodeClient, bucket: string, policy: Polic
   if (options.yes) return;
   const { show, regions } = policy;
   const simulation = await ifReadable(
-    simulate(client, bucket, { show, ...(regions && { regions }) }, "0", options.prefix),
+    simulate(client, bucket, { show, ...(regions && { regions }) }, "1", options.prefix),
   );
   const count = simulation?.open.complete ? simulation.open.conflicts : null;
   if (count === 0) return;
