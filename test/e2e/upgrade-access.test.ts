@@ -168,7 +168,8 @@ test("with an issuer, tokens and users keep their rights, and callers without a 
   await site.statuses();
   expect(site.run(MAIN, "upgrade", "finalize", "--cluster", "starling")).toMatchObject({ featureLevel: 7 });
   expect(await site.statuses(), "finalized").toEqual(before);
-  await site.restore();
+  await expect(site.restore(), "0.2.0 doesn't record whether tokens were required").rejects.toThrow("security.clients");
+  await site.restore(...TOKENS);
   await site.start(MAIN);
   expect(await site.statuses(), "restored").toEqual(before);
 });
