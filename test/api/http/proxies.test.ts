@@ -7,7 +7,9 @@ import { body } from "./life.ts";
 
 const PROXY = "10.1.2.3";
 const PAGE = "https://db.example.com";
-const SAID = { "x-forwarded-host": "db.example.com", "x-forwarded-proto": "https" };
+/** A node that needs no token accepts only its own names and addresses as `Host`. */
+const HOST = { host: "127.0.0.1:7001" };
+const SAID = { ...HOST, "x-forwarded-host": "db.example.com", "x-forwarded-proto": "https" };
 
 function nodeBehind(host: string): Node {
   const { client } = makeNode().config;
@@ -25,7 +27,7 @@ test("a page that came by way of a named proxy is the node's own, and nobody els
   const { secret } = await node.json("POST", "/v1/tokens", { roles: ["reader"], label: "ada" });
   const who = async (from: string, headers: Headers): Promise<string> => {
     const cookie = `starling-token=${secret}`;
-    const answer = await ask(node, from, "GET", "/v1/login", { cookie, origin: PAGE, ...headers });
+    const answer = await ask(node, from, "GET", "/v1/login", { ...HOST, cookie, origin: PAGE, ...headers });
     return ((await answer.json()) as { name: string }).name;
   };
   expect([
