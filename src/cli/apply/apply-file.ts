@@ -1,6 +1,7 @@
 import type { Context } from "../framework/context.ts";
 import { CliError, EXIT } from "../framework/exit.ts";
 import { type Consent, requireConsent } from "../output/consent.ts";
+import { orPartial } from "../output/unfinished.ts";
 import { carryOut } from "./carry-out.ts";
 import { itemsOf } from "./check-configuration.ts";
 import { checkPlan, planFor, type Tolerance } from "./check-plan.ts";
@@ -47,12 +48,8 @@ export async function applyFile(context: Context, name: string, options: ApplyOp
     for (const line of effects) out.note(line);
     if (dryRun) return report(false, `${countText(view)} can be applied; nothing was changed`);
     if (effects.length > 0) await requireConsent(options, "these changes remove data, or change its regions");
-    try {
-      await carryOut(context, steps, { state: cluster.state, reason });
-    } catch (error) {
-      if (!(error instanceof CliError)) throw error;
-      out.partial({ file: name, applied: false, ...view }, error.lines, () => {}, error.exitCode);
-    }
+    const applying = carryOut(context, steps, { state: cluster.state, reason });
+    await orPartial(out, { file: name, applied: false, ...view }, applying);
     report(true, `applied ${countText(view)}`);
   });
 }

@@ -6,7 +6,7 @@ import { InputError } from "../../core/kernel/assert.ts";
 import { resolveSettings } from "../../runtime/config/resolve.ts";
 import type { Values } from "../../runtime/config/settings.ts";
 import { type Target, TargetError } from "../../runtime/env/backup-target.ts";
-import { readConfigFile } from "../config/config-sources.ts";
+import { readConfigFile } from "../config/config-file.ts";
 import { outputOf } from "../framework/context.ts";
 import { CliError, EXIT } from "../framework/exit.ts";
 import { readIfThere } from "../node/cluster-file.ts";

@@ -5,7 +5,6 @@ import { type Context, contextOf, withExamples } from "../framework/context.ts";
 import { CliError, EXIT } from "../framework/exit.ts";
 import { formatBytes, formatCount, formatSpan } from "../output/format.ts";
 import { ProgressBar } from "../output/progress.ts";
-import { printOutcome } from "./outcome.ts";
 
 export type BackupRunResponse = ResponseOf<"POST /v1/backup">;
 
@@ -26,7 +25,7 @@ export function backupNowCommand(): Command {
       const context = contextOf(self);
       const { out } = context;
       const run = await backUp(context, to, full);
-      printOutcome(out, run, missingFrom(run), () => {
+      out.outcome(run, missingFrom(run), () => {
         if (!run.backup) return;
         const tookMs = Date.parse(run.finished ?? run.started) - Date.parse(run.started);
         const contents =

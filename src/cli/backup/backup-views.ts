@@ -20,7 +20,6 @@ import type { Output } from "../output/output.ts";
 import type { OpenRestoring } from "../restore/options.ts";
 import { openArchive, readingArchive } from "./archive-options.ts";
 import { spansOf } from "./home-spans.ts";
-import { printOutcome } from "./outcome.ts";
 
 // Lists and verifies the backups in an archive.
 
@@ -36,7 +35,7 @@ export function listBackups(command: Command): Promise<void> {
     const ofHomes = found.length + lacking.length > 0 && { shards, lacking: lacking.map(({ name }) => name) };
     const result = { cluster, backups, plain, damaged: damaged.map(({ file }) => file), ...ofHomes };
     const unlisted = damaged.map(({ detail }) => detail);
-    printOutcome(out, result, unlisted, () => {
+    out.outcome(result, unlisted, () => {
       out.table(
         ["time (UTC)", "node", "size", "records", "other nodes"],
         backups.map(({ atMs, node, sizeBytes, records, lacks }) => [
@@ -82,7 +81,7 @@ export function verifyBackups(command: Command, options: VerifyOptions, openRest
         ]
       : [];
     const checked = isQuick || unchecked.length > 0 ? CHECKED.sizes : isDeep ? CHECKED.data : CHECKED.hashes;
-    printOutcome(out, verified, unchecked, () => showVerification(out, verified, checked));
+    out.outcome(verified, unchecked, () => showVerification(out, verified, checked));
     const { length } = verified.findings;
     if (length > 0)
       throw new CliError(EXIT.failed, [

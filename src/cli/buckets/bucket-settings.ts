@@ -124,8 +124,7 @@ export function listAllCommand(): Command {
         ...(missing ? [`no holder of ${missing.join(", ")} has responded: buckets may be missing`] : []),
         ...(leftOut ? [`only nodes in their regions list all buckets of ${leftOut.join(", ")}`] : []),
       ];
-      if (gaps.length > 0) out.partial(response, gaps, print);
-      out.result(response, print);
+      out.outcome(response, gaps, print);
     });
   return withExamples(command, ["all of them", "bucket list"], ["how large one is", "bucket list orders --bytes"]);
 }

@@ -8,7 +8,7 @@ import { CliError, EXIT } from "../framework/exit.ts";
 import { NodeClient } from "../framework/http-client.ts";
 import { type NodeView, nodeViews } from "../framework/node-discovery.ts";
 import { formatSpan } from "../output/format.ts";
-import { orPartial } from "./later-steps.ts";
+import { orPartial } from "../output/unfinished.ts";
 
 // `starling cluster join ID ADDRESS`, run against a member: it sends a join offer to a waiting node (src/cli/node/offers.ts).
 

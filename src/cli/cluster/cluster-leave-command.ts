@@ -6,9 +6,9 @@ import { type Context, contextOf, DEFAULT_NODE, withExamples } from "../framewor
 import { CliError, EXIT } from "../framework/exit.ts";
 import type { NodeClient } from "../framework/http-client.ts";
 import type { NodeView } from "../framework/node-discovery.ts";
+import { orPartial } from "../output/unfinished.ts";
 import { writeHeaders } from "../records/write-options.ts";
 import { beginToLeave, waitUntilGone } from "./decommission-commands.ts";
-import { orPartial } from "./later-steps.ts";
 
 interface Options {
   readonly cluster?: string;

@@ -5,8 +5,8 @@ import { parseDurationMs } from "../../runtime/config/units.ts";
 import { type Context, contextOf, withExamples } from "../framework/context.ts";
 import { refuseTogether } from "../framework/exclusive-options.ts";
 import { CliError, EXIT } from "../framework/exit.ts";
+import { orPartial } from "../output/unfinished.ts";
 import { writeHeaders } from "../records/write-options.ts";
-import { orPartial } from "./later-steps.ts";
 
 // The commands that take a member out of the cluster: `drain`, `decommission`, `leave` and `remove`.
 

@@ -6,7 +6,7 @@ import { CliError, EXIT } from "../framework/exit.ts";
 import { type Consent, requireConsent, YES } from "../output/consent.ts";
 import { formatCount, formatSpan } from "../output/format.ts";
 import { ProgressBar } from "../output/progress.ts";
-import { orPartial } from "./later-steps.ts";
+import { orPartial } from "../output/unfinished.ts";
 
 // `starling repair`: checks a node's rows, and heals them from the other nodes.
 

@@ -170,5 +170,3 @@ export function lineOf(verb: string, { settings }: Effective, self: Command): st
 function quoted(text: string): string {
   return /^[\w@%+=:,./-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`;
 }
-
-export { readConfigFile };

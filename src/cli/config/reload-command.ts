@@ -25,8 +25,7 @@ export function reloadCommand(): Command {
           );
       };
       const missing = waiting.map(({ name }) => `${name} keeps its old value: restart ${node} to apply the new one`);
-      if (missing.length > 0) out.partial(response, missing, show);
-      out.result(response, show);
+      out.outcome(response, missing, show);
     });
   return withExamples(
     command,

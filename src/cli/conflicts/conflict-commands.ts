@@ -65,8 +65,7 @@ function listCommand(): Command {
         if (schemas) noteInvalid(out, schemas);
       };
       const missing = describeGaps(gaps);
-      if (missing.length > 0) out.partial(result, missing, print, EXIT.unavailable);
-      else out.result(result, print);
+      out.outcome(result, missing, print, EXIT.unavailable);
     });
   return withExamples(
     command,

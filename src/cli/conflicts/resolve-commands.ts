@@ -183,8 +183,7 @@ async function resolveAll(out: Output, client: NodeClient, options: ResolveOptio
     ...(failure ? [...failure.lines, "the remaining conflicts were not resolved: repeat the command"] : []),
   ];
   const print = (): void => printBulkResult(out, result, options);
-  if (missing.length === 0) out.result(result, print);
-  else out.partial(result, missing, print, failure?.exitCode ?? (gaps.length > 0 ? EXIT.unavailable : EXIT.failed));
+  out.outcome(result, missing, print, failure?.exitCode ?? (gaps.length > 0 ? EXIT.unavailable : EXIT.failed));
 }
 
 function printBulkResult(out: Output, { settled, left }: BulkResult, options: ResolveOptions): void {

@@ -97,8 +97,7 @@ async function changeNetwork(
     ...unreachable.map((url) => `not changed, because unreachable: ${url}`),
     ...notInDevMode.map((url) => `not changed, because not in dev mode: ${url}`),
   ];
-  if (missing.length > 0) out.partial(result, missing, print);
-  out.result(result, print);
+  out.outcome(result, missing, print);
 }
 
 /** `cut` and `heal` inherit the options of `dev`. If they ignored an option that identifies a cluster, they would change the wrong one. */

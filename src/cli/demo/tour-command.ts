@@ -1,5 +1,4 @@
 import { Command } from "commander";
-import { orPartial } from "../cluster/later-steps.ts";
 import { positive } from "../framework/arguments.ts";
 import { contextOf, withExamples } from "../framework/context.ts";
 import { CliError, EXIT } from "../framework/exit.ts";
@@ -8,6 +7,7 @@ import type { ReachableNode } from "../framework/node-discovery.ts";
 import { listOwners } from "../framework/node-discovery.ts";
 import { withCleanup } from "../framework/signals.ts";
 import { formatCount, formatSpan } from "../output/format.ts";
+import { orPartial } from "../output/unfinished.ts";
 import { REGIONS_MIN } from "./dev-regions.ts";
 import { Narrator } from "./narrator.ts";
 import { SITES } from "./sites.ts";

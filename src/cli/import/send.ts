@@ -146,8 +146,7 @@ export function report(out: Output, { losses = [], ...result }: Result, tookMs: 
     ...losses,
     ...(refusedCount > 0 ? [`${formatCount(refusedCount)} lines were refused; ${others}`] : []),
   ];
-  if (missing.length > 0) out.partial({ ...result, tookMs }, missing, print);
-  out.result({ ...result, tookMs }, print);
+  out.outcome({ ...result, tookMs }, missing, print);
 }
 
 const EMPTY =
@@ -190,8 +189,7 @@ export async function runDryRun(run: Run, records: Records): Promise<void> {
   if (whyNot !== null) out.note(`only the file is checked, and no limits, types or rights: ${whyNot}`);
   out.note(`${formatCount(count)} records; nothing is written, because this is a dry run`);
   const refused = result.refusedCount > 0 ? [`${formatCount(result.refusedCount)} lines would be refused`] : [];
-  if (losses.length + refused.length > 0) out.partial(data, [...losses, ...refused], () => {});
-  out.result(data, () => {});
+  out.outcome(data, [...losses, ...refused], () => {});
 }
 
 /** Returns why the node can't validate the records; null if it can. A dry run also works without a running node. */

@@ -88,6 +88,5 @@ function printSummary({ out }: Context, file: string, bytes: number, reports: re
   const print = (): void =>
     out.line(`${file}: ${reports.length - silent.length} of ${reports.length} nodes, ${formatBytes(bytes)}`);
   const missing = silent.map(({ node, why }) => `${node} is missing: ${why}`);
-  if (missing.length > 0) out.partial(result, missing, print);
-  out.result(result, print);
+  out.outcome(result, missing, print);
 }

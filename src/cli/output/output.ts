@@ -123,6 +123,12 @@ export class Output {
     throw new CliError(exitCode, missing);
   }
 
+  /** Like `result` if nothing is missing, and otherwise like `partial`. */
+  outcome(data: object, missing: readonly string[], human: () => void, exitCode: ExitCode = EXIT.failed): void {
+    if (missing.length > 0) this.partial(data, missing, human, exitCode);
+    this.result(data, human);
+  }
+
   table(head: readonly string[], rows: readonly (readonly Cell[])[]): void {
     const texts = rows.map((row) => row.map((cell) => String(cell ?? "–")));
     if (!this.terminal) for (const row of [head, ...texts]) this.row(row);

@@ -216,8 +216,7 @@ function bucketsCommand(): Command {
           ["bucket", "records"],
           response.buckets.map(({ bucket, records }) => [bucket, formatCount(records)]),
         );
-      if (gaps.length > 0) out.partial(response, gaps, print, EXIT.unavailable);
-      else out.result(response, print);
+      out.outcome(response, gaps, print, EXIT.unavailable);
     });
   return withExamples(command, ["what is here", "kv buckets"]);
 }

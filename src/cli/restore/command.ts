@@ -1,6 +1,5 @@
 import { Command, Option } from "commander";
 import { fromOption, openArchive, readingArchive } from "../backup/archive-options.ts";
-import { printOutcome } from "../backup/outcome.ts";
 import { effectiveSettings, withSettings } from "../config/config-sources.ts";
 import { contextOf, withExamples } from "../framework/context.ts";
 import { CliError, EXIT } from "../framework/exit.ts";
@@ -111,7 +110,7 @@ async function restoreOffer(open: OpenRestoring, self: Command): Promise<void> {
     ...(lacking.length > 0 ? [missingObjectsText(lacking, "no node that can be reached has either")] : []),
     ...leftOut,
   ];
-  printOutcome(out, { ...offered, ...(lacking.length > 0 && { lackingObjects: namesOf(lacking) }) }, losses, () => {
+  out.outcome({ ...offered, ...(lacking.length > 0 && { lackingObjects: namesOf(lacking) }) }, losses, () => {
     out.line(
       offered.taken === 0 && losses.length === 0
         ? "the cluster had everything that is in the log of these backups"

@@ -7,7 +7,6 @@ import type { BackupRestorer } from "../../cluster/backup/restore/restorer.ts";
 import { makeConfig } from "../../runtime/config/config.ts";
 import type { Values } from "../../runtime/config/settings.ts";
 import { openArchive } from "../backup/archive-options.ts";
-import { printOutcome } from "../backup/outcome.ts";
 import { effectiveSettings, lineOf } from "../config/config-sources.ts";
 import { outputOf } from "../framework/context.ts";
 import { saveClientAuth } from "../node/client-auth-file.ts";
@@ -80,7 +79,7 @@ export async function restoreInto(
     ...(lacking.length > 0 && { lackingObjects: namesOf(lacking) }),
     ...homeSummary(plan, shards),
   };
-  printOutcome(out, result, lossesOf(dataDir, { lacking, waiting, writes }), () => {
+  out.outcome(result, lossesOf(dataDir, { lacking, waiting, writes }), () => {
     out.line(`${dataDir} has ${formatCount(records)} records of ${from.name}, as the new cluster ${name} (${id})`);
     noteMoment(out, atMs, plan.newestMs);
     noteUncertainConfig(out, plan);
@@ -157,7 +156,7 @@ function printDryRun(
 ): void {
   const { atMs, newestMs, unsure } = plan;
   const asOf = asOfText(atMs, newestMs);
-  printOutcome(out, { dataDir, dryRun: true, asOf, ...sets, ...(unsure && { unsure: unsure.entries }) }, writes, () => {
+  out.outcome({ dataDir, dryRun: true, asOf, ...sets, ...(unsure && { unsure: unsure.entries }) }, writes, () => {
     out.line(`${dataDir} would get the data as of ${asOf}. Nothing is written`);
     noteUncertainConfig(out, plan);
   });

@@ -1,4 +1,3 @@
-import { printOutcome } from "../backup/outcome.ts";
 import { formatCount } from "../output/format.ts";
 import type { Output } from "../output/output.ts";
 import type { Changes, KeySample } from "./plan.ts";
@@ -39,7 +38,7 @@ export function printResult(out: Output, changes: Changes, report: Report, missi
     ...(madePrivate.count > 0 && { madePrivate: madePrivate.count }),
     ...(madePublic.count > 0 && { madePublic: madePublic.count }),
   };
-  printOutcome(out, result, missing, () => {
+  out.outcome(result, missing, () => {
     const be = dryRun ? "would be" : "are";
     out.line(
       `${formatCount(gone)} records ${be} brought back, ${formatCount(changed)} ${be} set back, ${formatCount(later)} ${be} deleted`,

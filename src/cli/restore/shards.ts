@@ -9,7 +9,6 @@ import type { ControlState } from "../../core/metadata/state.ts";
 import { renamePathSync } from "../../platform.ts";
 import { makeConfig } from "../../runtime/config/config.ts";
 import { openArchive } from "../backup/archive-options.ts";
-import { printOutcome } from "../backup/outcome.ts";
 import { effectiveSettings } from "../config/config-sources.ts";
 import { outputOf } from "../framework/context.ts";
 import { CliError, EXIT } from "../framework/exit.ts";
@@ -94,7 +93,7 @@ export async function restoreShards(
     ...sets,
   };
   const losses = lossesOf(dataDir, { lacking, waiting: sum("waiting"), writes: missingWrites(atMs, wanted) });
-  printOutcome(out, result, losses, () => {
+  out.outcome(result, losses, () => {
     out.line(`${dataDir} has got ${formatCount(sum("records"))} records in ${formatCount(restored.length)} shards`);
     if (restored.length > 0) noteMoment(out, atMs, newestMs);
     if (kept.length > 0)

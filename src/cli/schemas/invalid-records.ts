@@ -63,8 +63,7 @@ export function report(out: Output, scan: ScanResult): void {
   };
   const summary = `${records(checked)} checked, ${formatCount(invalid.length)} invalid`;
   const gaps = [...uncheckedOf(scan), ...(complete ? [] : [`${summary}; a larger --limit checks the others`])];
-  if (gaps.length > 0) out.partial(scan, gaps, show, invalid.length > 0 ? EXIT.failed : EXIT.unavailable);
-  out.result(scan, show);
+  out.outcome(scan, gaps, show, invalid.length > 0 ? EXIT.failed : EXIT.unavailable);
   if (invalid.length > 0) throw new CliError(EXIT.failed, summary);
 }
 

@@ -43,8 +43,7 @@ function importCommand(): Command {
             .map(([name, count]) => `${count} ${name}`)
             .join(", "),
         );
-      if (missing.length > 0) out.partial(total, missing, show, exitCode);
-      out.result(total, show);
+      out.outcome(total, missing, show, exitCode);
     });
   return withExamples(command, [
     "the keys of Debian's developers",

@@ -2,13 +2,13 @@ import { spawn } from "node:child_process";
 import { setTimeout as sleep } from "node:timers/promises";
 import { Command } from "commander";
 import { parseDurationMs } from "../../runtime/config/units.ts";
-import { orPartial } from "../cluster/later-steps.ts";
 import { waitFor } from "../cluster/wait-command.ts";
 import { type Context, contextOf, withExamples } from "../framework/context.ts";
 import { CliError, EXIT } from "../framework/exit.ts";
 import type { NodeClient } from "../framework/http-client.ts";
 import { type NodeView, nodeViews, roleText } from "../framework/node-discovery.ts";
 import { formatSpan } from "../output/format.ts";
+import { orPartial } from "../output/unfinished.ts";
 import { writeHeaders } from "../records/write-options.ts";
 import {
   levelsAt,
