@@ -4,6 +4,7 @@ import { type ControlState, placeOfPolicy } from "../../core/metadata/state.ts";
 import type { Context } from "../framework/context.ts";
 import { exactText } from "../framework/exact-json.ts";
 import { CliError, EXIT } from "../framework/exit.ts";
+import { isVersionMismatch } from "../framework/stored-options.ts";
 import { mustHaveShards, untilResharded } from "../homes/resharding.ts";
 import { writeHeaders } from "../records/write-options.ts";
 import { placeOf } from "./items.ts";
@@ -88,14 +89,15 @@ async function awaitHome(context: Context, step: Step & { readonly kind: "home" 
     context.out.note(`warning: ${placeOf(step)}: not ready yet: ${view.waitingFor.join(", ")}`);
 }
 
-function failureAt(steps: readonly Step[], at: number, { exitCode, message }: CliError): CliError {
+function failureAt(steps: readonly Step[], at: number, error: CliError): CliError {
+  const { exitCode, message } = error;
   const places = steps.map(placeOf);
   const isUnknown = exitCode === EXIT.unreachable || exitCode === EXIT.unavailable;
   const left = [...new Set(places.slice(isUnknown ? at + 1 : at))];
   const applied = [...new Set(places.slice(0, at))].map((place) =>
     places.includes(place, at) ? `${place} (in part)` : place,
   );
-  const why = message.includes("412 version-mismatch") ? "somebody has changed this since the plan was made" : message;
+  const why = isVersionMismatch(error) ? "somebody has changed this since the plan was made" : message;
   return new CliError(exitCode, [
     `${places[at]}: ${why}`,
     `applied: ${applied.join(", ") || "nothing"}`,

@@ -1,5 +1,5 @@
 import { setTimeout as sleep } from "node:timers/promises";
-import { CliError } from "../framework/exit.ts";
+import { ResponseError } from "../framework/exit.ts";
 
 // A configuration is often applied right after a cluster has started, while its nodes still join the Raft group or connect.
 
@@ -12,7 +12,8 @@ export async function withRetries<T>(request: () => Promise<T>): Promise<T> {
     try {
       return await request();
     } catch (error) {
-      if (Date.now() > untilMs || !(error instanceof CliError && /\(503 [\w-]+\)$/.test(error.message))) throw error;
+      const isFromNode = error instanceof ResponseError && error.type !== undefined;
+      if (Date.now() > untilMs || !isFromNode || error.status !== 503) throw error;
     }
   }
 }

@@ -35,6 +35,22 @@ export class CliError extends Error {
   }
 }
 
+/** An error response of a node. */
+export class ResponseError extends CliError {
+  readonly status: number;
+  /** The problem's `type`; undefined if the response has no problem, such as that of a proxy. */
+  readonly type: string | undefined;
+  constructor(exitCode: ExitCode, message: string, status: number, type: string | undefined) {
+    super(exitCode, linesOfProblem(type, message));
+    this.status = status;
+    this.type = type;
+  }
+}
+
+export function isProblem(error: unknown, type: string): error is ResponseError {
+  return error instanceof ResponseError && error.type === type;
+}
+
 /** Splits a problem's text into lines. Only `bad-config` has several: one for each wrong setting. */
 export function linesOfProblem(slug: string | undefined, text: string): string[] {
   return slug === "bad-config" ? text.split("\n") : [text];

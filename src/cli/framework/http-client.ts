@@ -3,7 +3,7 @@ import { InputError } from "../../core/kernel/assert.ts";
 import { toBase64Url, utf8 } from "../../core/kernel/bytes.ts";
 import { whyNotNow } from "../node/clock-check.ts";
 import { exactText, parseExact } from "./exact-json.ts";
-import { CliError, EXIT, linesOfProblem } from "./exit.ts";
+import { CliError, EXIT, ResponseError } from "./exit.ts";
 import { STALL_TIMEOUT_MS, Stalled, StallTimeout } from "./stall-timeout.ts";
 import { send } from "./tls-trust.ts";
 
@@ -142,7 +142,7 @@ async function problemError(response: Response, url: string): Promise<CliError> 
   const hint =
     response.status === 401 ? "; set STARLING_TOKEN to your token, or use --token-file" : upgradeHint(problem, url);
   const message = `${detail || response.statusText}${hint} (${response.status}${problem ? ` ${problem.type}` : ""})`;
-  return new CliError(exitCode, linesOfProblem(problem?.type, message));
+  return new ResponseError(exitCode, message, response.status, problem?.type);
 }
 
 function parseProblem(text: string): Problem | null {

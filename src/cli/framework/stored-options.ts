@@ -1,11 +1,12 @@
 import { setTimeout as sleep } from "node:timers/promises";
-import { CliError, EXIT } from "./exit.ts";
+import { CliError, EXIT, isProblem, ResponseError } from "./exit.ts";
 
 // In a `set` command, an omitted option keeps its value, and `none` removes it. A PUT replaces the whole item, so the command reads the
 // item, merges the options into it, and writes it on the condition that it still has the version that was read.
 
 export const NONE = "none";
 
+const VERSION_MISMATCH = "version-mismatch";
 const ATTEMPTS_MAX = 4;
 /** Grows with each attempt. It gives a node that is behind the time to receive the newer version. */
 const PAUSE_MS = 100;
@@ -34,7 +35,7 @@ export function ifMatch(version: number | string): Record<string, string> {
 }
 
 export function isVersionMismatch(error: unknown): boolean {
-  return error instanceof CliError && error.message.includes("version-mismatch");
+  return isProblem(error, VERSION_MISMATCH);
 }
 
 /** Resolves with null if the item doesn't exist, or if the caller may not read it. */
@@ -69,9 +70,11 @@ export function conditionFor(
   if (isComplete && (read === null || requested !== undefined))
     return requested === undefined ? {} : ifMatch(requested);
   if (requested !== undefined && requested !== String(read ?? 0))
-    throw new CliError(
+    throw new ResponseError(
       EXIT.refused,
-      `the node shows version ${read ?? 0}, not ${requested}: read it again and retry (412 version-mismatch)`,
+      `the node shows version ${read ?? 0}, not ${requested}: read it again and retry (412 ${VERSION_MISMATCH})`,
+      412,
+      VERSION_MISMATCH,
     );
   return ifMatch(read ?? 0);
 }

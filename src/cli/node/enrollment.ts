@@ -3,7 +3,7 @@ import { DEFAULT_NAME, mustSuitFollower, type OwnCluster } from "../../runtime/c
 import type { Values } from "../../runtime/config/settings.ts";
 import { address as addressKind } from "../../runtime/config/value-parsers.ts";
 import { hostsOf } from "../../security/pki/keychain.ts";
-import { CliError, EXIT } from "../framework/exit.ts";
+import { CliError, EXIT, isProblem } from "../framework/exit.ts";
 import { NodeClient } from "../framework/http-client.ts";
 import { learnAuthority } from "../framework/tls-trust.ts";
 import { saveClientAuth } from "./client-auth-file.ts";
@@ -75,7 +75,7 @@ export async function enterCluster(values: Values, entry: Entry): Promise<Entere
       headers: { ...headers, "content-type": "application/json" },
     });
   const response = await send(request).catch(async (error: unknown) => {
-    if (!confirmLoss || !(error instanceof CliError && error.message.endsWith("(409 too-few-copies)"))) throw error;
+    if (!confirmLoss || !isProblem(error, "too-few-copies")) throw error;
     await confirmLoss(error.message);
     return send({ ...request, acceptLoss: true });
   });
