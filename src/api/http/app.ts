@@ -42,7 +42,6 @@ import { mayHaveBody, refuseBody } from "./handler/unexpected-body.ts";
 import { pageRoutes } from "./pages.ts";
 import { KV, kv, OPS, ops } from "./records/kv.ts";
 import { makeRoutes } from "./routes.ts";
-import { checkIssuerChange, ISSUER_PATH } from "./security/issuers.ts";
 import { demand } from "./security/rights.ts";
 import { makeSockets } from "./streams/sockets.ts";
 import { whileAllowed, whileCounted } from "./streams/stream-guard.ts";
@@ -235,7 +234,7 @@ function routeTable(api: Api, routes: readonly Route[]): Table {
       if (route.writesWhileReading && hasDigest(c.env.call)) await bufferBody(api, c.env.call);
       const named = c.req.param("id") ?? c.req.param("bucket");
       const name = (): string => (named === undefined ? "" : percentDecode(named, "bad-path"));
-      if (route.path === ISSUER_PATH) checkIssuerChange(api, c.env.call, name());
+      route.authorize?.(c.env.call, name());
       const handle = () => route.handle(c.env.call, name());
       const handled = route.path === "/v1/batch" ? api.setWrites.aroundBatch(c.env.call, handle) : handle();
       const { caller } = c.env.call;

@@ -25,6 +25,9 @@ export interface Route {
   readonly right: Right;
   /** The route says what a node is waiting for. So it stays open while the node can't tell yet whether clients need a token. */
   readonly explainsWait?: true;
+  /** Throws if this caller may not make this request although it has the right. It runs at the node that has authenticated the caller,
+   *  before the request is forwarded. */
+  readonly authorize?: (call: HttpRequest, id: string) => void;
   readonly summary: string;
   readonly query?: readonly string[];
   /** The parameters in `query` without which each request is refused. */

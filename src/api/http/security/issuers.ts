@@ -5,7 +5,7 @@ import { agreedIssuerSchema, type Issuer, issuerSchema, SKEW_MS_USUAL } from "..
 import { count, name } from "../../../core/metadata/schemas.ts";
 import { sorted } from "../../../core/metadata/state.ts";
 import { check, type View } from "../../../db/api.ts";
-import { whyIssuerChangeIsRefused } from "../../../security/auth/issuer-changes.ts";
+import { type IssuerChange, whyIssuerChangeIsRefused } from "../../../security/auth/issuer-changes.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";
 import { type Api, baseHeaders, jsonResponse, rfc3339 } from "../handler/api.ts";
 import { checkWrite, commitChange, readSmallJson, redirectToLeader, stateOf, versionTag } from "../handler/control.ts";
@@ -35,13 +35,9 @@ export const issuerView = z
   .openapi("Issuer");
 export const issuersView = z.object({ version: count, issuers: z.array(issuerView) }).openapi("Issuers");
 
-export const ISSUER_PATH = "/v1/issuers/{id}";
-
-/** Throws 403 if a request for one issuer would lock its caller out, or open the cluster. It runs at the node that has authenticated
- *  the caller, before a follower forwards the request. */
-export function checkIssuerChange(api: Api, call: HttpRequest, issuer: string): void {
-  if (api.config.clients !== "auto" || (call.method !== "PUT" && call.method !== "DELETE")) return;
-  const change = { issuer, isRemoval: call.method === "DELETE" };
+/** Throws 403 if the change would lock its caller out, or open the cluster. */
+export function checkIssuerChange(api: Api, call: HttpRequest, change: IssuerChange): void {
+  if (api.config.clients !== "auto") return;
   const hasAdminToken = api.access.isAdminToken(api.credentials.shownBy(call));
   const why = whyIssuerChangeIsRefused(stateOf(api).issuers, change, hasAdminToken);
   if (why !== null) throw new InputError("forbidden", why);

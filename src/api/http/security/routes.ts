@@ -18,7 +18,7 @@ import {
   revokeApiToken,
 } from "./access.ts";
 import { readAudit } from "./audit.ts";
-import { deleteIssuer, getIssuer, issuerRequestSchema, listIssuers, putIssuer } from "./issuers.ts";
+import { checkIssuerChange, deleteIssuer, getIssuer, issuerRequestSchema, listIssuers, putIssuer } from "./issuers.ts";
 import { deleteLimits, listLimits, putLimits } from "./limits.ts";
 import {
   deleteRole,
@@ -126,6 +126,7 @@ function issuerRoutes(api: Api): Route[] {
       ...change("put", path, "Accepts the JWTs of an issuer", (call, id) => putIssuer(api, call, id)),
       id: "putIssuer",
       right: "admin",
+      authorize: (call, issuer) => checkIssuerChange(api, call, { issuer, isRemoval: false }),
       response: "security.issuerView",
       body: { [JSON_BODY]: issuerRequestSchema },
       answers: { 200: "as GET", 404: "`no-such-role`", 409: "`issuer-exists`, `issuers-share-records`" },
@@ -134,6 +135,7 @@ function issuerRoutes(api: Api): Route[] {
       ...change("delete", path, "Removes an issuer", (call, id) => deleteIssuer(api, call, id)),
       id: "deleteIssuer",
       right: "admin",
+      authorize: (call, issuer) => checkIssuerChange(api, call, { issuer, isRemoval: true }),
       answers: { 204: "its users are signed out", ...missing },
     },
   ];
