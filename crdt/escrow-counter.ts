@@ -7,7 +7,7 @@ import { compareDots, type Dot, dotKey } from "./dot.ts";
 import { afterPayingDebts } from "./escrow-debts.ts";
 import { planMerge } from "./escrow-merge.ts";
 import { awaitsOpening, opened, openIdsOf, type Witnesses } from "./escrow-opening.ts";
-import { plainSumIn } from "./escrow-plain-counts.ts";
+import { plainSumAt, plainSumIn } from "./escrow-plain-counts.ts";
 import {
   type Amounts,
   type Bounded,
@@ -167,6 +167,14 @@ function withPayments(plan: Plan, payers: readonly Share[]): Plan {
 const NOTHING: Plan = { adds: [], removes: [] };
 
 function totalOf(all: readonly Share[], plainSum = 0n): Bounded {
+  const { value, min, max } = unclampedTotalOf(all, plainSum);
+  // One node's increment may arrive before the transfer from another node that allowed it. Plain counts may
+  // exceed the stock.
+  if (min !== null && value < min) return { value: min, min, max };
+  return { value: max !== null && value > max ? max : value, min, max };
+}
+
+function unclampedTotalOf(all: readonly Share[], plainSum: bigint): Bounded {
   const shares = all.map(counting);
   let value = plainSum;
   let room = 0n;
@@ -181,10 +189,7 @@ function totalOf(all: readonly Share[], plainSum = 0n): Bounded {
   const highest = shares.map(highestOf);
   const min = lowest.includes(null) ? null : lowest.reduce<bigint>((sum, bound) => sum + (bound ?? 0n), 0n);
   const max = highest.includes(null) ? null : highest.reduce<bigint>((sum, bound) => sum + (bound ?? 0n), room);
-  // One node's increment may arrive before the transfer from another node that allowed it. Plain counts may
-  // exceed the stock.
-  if (min !== null && value < min) return { value: min, min, max };
-  return { value: max !== null && value > max ? max : value, min, max };
+  return { value, min, max };
 }
 
 const lowestOf = ({ value, down }: Share): bigint | null => (down === null ? null : value - down);
@@ -219,13 +224,16 @@ export interface BoundedAt {
   readonly held: readonly Held[];
   /** How many initial stocks add up in its value. More than one only if concurrent creations were all opened. */
   readonly openCreations: number;
+  /** How far plain counts have taken it beyond a bound (escrow-plain-counts.ts). Readers see that bound instead. */
+  readonly excess: bigint;
 }
 
 /** The counters with bounds in a record, and how far each node may go in each of them, as far as this node knows. */
 export function boundedIn(row: Row): readonly BoundedAt[] {
   if (!hasKind(row, "share")) return NO_COUNTERS;
   const counters = new Map<string, { readonly path: readonly string[]; readonly cells: Cell[] }>();
-  for (const cell of withoutHidden(row).cells.values()) {
+  const shown = withoutHidden(row);
+  for (const cell of shown.cells.values()) {
     if (cell.content.kind !== "share") continue;
     const at = JSON.stringify(cell.path);
     const counter = counters.get(at);
@@ -236,8 +244,15 @@ export function boundedIn(row: Row): readonly BoundedAt[] {
     const shares = withoutMerged(sharesIn(cells));
     // The duplicates of one creation have one id, and each may have been opened alone.
     const openCreations = Math.max(openIdsOf(shares).size, shares.filter(({ wasOpened }) => wasOpened).length);
-    return { path, held: heldIn(shares), openCreations };
+    return { path, held: heldIn(shares), openCreations, excess: excessOf(sharesIn(cells), plainSumAt(shown, path)) };
   });
+}
+
+function excessOf(shares: readonly Share[], plainSum: bigint): bigint {
+  if (plainSum === 0n) return 0n;
+  const { value, min, max } = unclampedTotalOf(shares, plainSum);
+  if (min !== null && value < min) return min - value;
+  return max !== null && value > max ? value - max : 0n;
 }
 
 const NO_COUNTERS: ReturnType<typeof boundedIn> = [];

@@ -1,7 +1,8 @@
 import { isOfCounter } from "./content.ts";
 import { counter } from "./counter.ts";
 import { counting, isDeleted, sharesIn } from "./escrow-state.ts";
-import type { Cell } from "./row.ts";
+import { samePath } from "./path.ts";
+import { type Cell, findCells, hasKind, type Row } from "./row.ts";
 
 // Plain counts: how a counter with bounds includes the increments and decrements of nodes that didn't have it yet.
 //
@@ -28,6 +29,20 @@ export function plainSumIn(cells: readonly Cell[]): bigint | null {
   if (isDeleted(shares)) return null;
   const sum = counter.show(plain);
   return sum === 0n || shares.every(({ down, up }) => (sum < 0n ? down : up) !== null) ? sum : null;
+}
+
+const PLAIN_KINDS = ["counter", "past", "ranges", "reset"] as const;
+
+/** A quick check, which may be true for a row whose plain counts belong to no counter with bounds. */
+export function mayHavePlainCounts(row: Row): boolean {
+  return hasKind(row, "share") && PLAIN_KINDS.some((kind) => hasKind(row, kind));
+}
+
+/** The sum of the plain counts that belong to the counter with bounds at this path; 0 if there are none.
+ *  @param shown a row as readers see it */
+export function plainSumAt(shown: Row, path: readonly string[]): bigint {
+  if (!mayHavePlainCounts(shown)) return 0n;
+  return plainSumIn(findCells(shown, "share", ...PLAIN_KINDS).filter((cell) => samePath(cell.path, path))) ?? 0n;
 }
 
 /** The cells of the plain counts that belong to counters with bounds.

@@ -1,6 +1,6 @@
-import { plainSumIn } from "./escrow-plain-counts.ts";
+import { mayHavePlainCounts, plainSumAt } from "./escrow-plain-counts.ts";
 import { samePath } from "./path.ts";
-import { findCells, hasKind, type Row } from "./row.ts";
+import type { Row } from "./row.ts";
 import type { SlotOp } from "./types.ts";
 
 // Rule 2 of escrow-plain-counts.ts, for the operations of a request.
@@ -10,17 +10,11 @@ type AnyOp = { readonly path: readonly string[]; readonly slot?: SlotOp };
 /** Tells each increment of a counter with bounds what is reserved on its side. */
 export function withReserves<T extends AnyOp>(stored: Row, shown: () => Row, ops: readonly T[]): readonly T[] {
   if (!ops.some((op) => op.slot?.op === "increment") || !mayHavePlainCounts(stored)) return ops;
-  const cells = findCells(shown(), "share", ...PLAIN_KINDS);
+  const row = shown();
   const recreated = ops.flatMap((op) => (op.slot?.op === "bound" ? [op.path] : []));
   return ops.map((op) => {
     if (op.slot?.op !== "increment" || recreated.some((path) => samePath(path, op.path))) return op;
-    const sum = plainSumIn(cells.filter(({ path }) => samePath(path, op.path))) ?? 0n;
+    const sum = plainSumAt(row, op.path);
     return sum * op.slot.by > 0n ? { ...op, slot: { ...op.slot, reserved: sum < 0n ? -sum : sum } } : op;
   });
-}
-
-const PLAIN_KINDS = ["counter", "past", "ranges", "reset"] as const;
-
-function mayHavePlainCounts(row: Row): boolean {
-  return hasKind(row, "share") && PLAIN_KINDS.some((kind) => hasKind(row, kind));
 }

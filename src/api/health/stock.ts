@@ -3,7 +3,7 @@ import type { HttpDeps } from "../http/deps.ts";
 import { type Finding, found, type MayRead, named, warning } from "./finding.ts";
 import { replicasOf } from "./shards.ts";
 
-// The health check for bounded counters with shares that nobody can sell, or with several initial stocks.
+// The health check for bounded counters with shares that nobody can sell, with several initial stocks, or beyond a bound.
 
 /** Null unless this node knows of such a counter. */
 export function stockFinding(deps: Pick<HttpDeps, "replica" | "placement">, mayRead: MayRead): Finding | null {
@@ -19,6 +19,7 @@ export function stockFinding(deps: Pick<HttpDeps, "replica" | "placement">, mayR
   };
   const lost = records.filter(({ hasLostShares }) => hasLostShares);
   const twice = records.filter(({ isCreatedTwice }) => isCreatedTwice);
+  const overdrawn = records.filter(({ isOverdrawn }) => isOverdrawn);
   const details: string[] = [];
   if (lost.length > 0)
     details.push(
@@ -27,6 +28,10 @@ export function stockFinding(deps: Pick<HttpDeps, "replica" | "placement">, mayR
   if (twice.length > 0)
     details.push(
       `bounded counters were created twice, and their stocks add up, in ${listOf(twice)}: count the stock, delete the counter and create it again`,
+    );
+  if (overdrawn.length > 0)
+    details.push(
+      `nodes that didn't have the bounds yet have overdrawn the bounded counters in ${listOf(overdrawn)}: \`starling explain\` shows by how much`,
     );
   // Only the heir of a lost share knows of it, and only a check that fails is reported to the other nodes.
   return lost.length > 0 ? found(false, details.join("; ")) : warning(details.join("; "));

@@ -225,6 +225,8 @@ export function showExplanation(out: Output, response: ExplainResponse): void {
     out.line(
       `${path.join(".") || "the counter"} was created ${creations} times concurrently, and the initial stocks add up`,
     );
+  for (const { path, by } of response.overdrawn ?? [])
+    out.line(`${path.join(".") || "the counter"} is overdrawn by ${by}, and shows its bound until that is covered`);
   if (journal.length === 0) return;
   out.line(`history (${formatCount(journal.length)} last):`);
   for (const { time, event, by, lost, taken } of journal) {

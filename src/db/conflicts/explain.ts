@@ -66,6 +66,7 @@ export async function explainKey(local: LocalShard, context: Context, key: RowKe
     })),
     held: heldViews(read.row),
     createdTwice: createdTwiceViews(read.row),
+    overdrawn: overdrawnViews(read.row),
     removedBeforeTheyCame: read.row.stubs.size,
     // The vector counts the writes to other keys too.
     vector: context.caller.may("read", key.bucket) ? vectorView(vectorFor(local, read)) : undefined,
@@ -87,6 +88,11 @@ function createdTwiceViews(row: Row): View | undefined {
   return counters.length > 0
     ? counters.map(({ path, openCreations }) => ({ path, creations: openCreations }))
     : undefined;
+}
+
+function overdrawnViews(row: Row): View | undefined {
+  const counters = boundedIn(row).filter(({ excess }) => excess > 0n);
+  return counters.length > 0 ? counters.map(({ path, excess }) => ({ path, by: excess })) : undefined;
 }
 
 async function deletionView(local: LocalShard, key: RowKey, partition: number): Promise<View> {

@@ -25,6 +25,8 @@ export interface StockProblem extends RowKey {
   readonly hasLostShares: boolean;
   /** The record has a counter in which the initial stocks of concurrent creations add up. */
   readonly isCreatedTwice: boolean;
+  /** The record has a counter that plain counts have taken beyond a bound. */
+  readonly isOverdrawn: boolean;
 }
 
 export interface StockWatchOptions extends LostSharesOptions {
@@ -82,11 +84,13 @@ export class StockWatch {
   #note({ bucket, key }: RowKey, counters: readonly BoundedAt[]): boolean {
     const hasLostShares = counters.some(({ held }) => lostAmong(held, this.#options).length > 0);
     const isCreatedTwice = counters.some(({ openCreations }) => openCreations > 1);
-    if (!hasLostShares && !isCreatedTwice) return this.#listed.size > 0 && this.#listed.delete(rowId({ bucket, key }));
+    const isOverdrawn = counters.some(({ excess }) => excess > 0n);
+    if (!hasLostShares && !isCreatedTwice && !isOverdrawn)
+      return this.#listed.size > 0 && this.#listed.delete(rowId({ bucket, key }));
     const id = rowId({ bucket, key });
     const isNew = !this.#listed.has(id);
     if (isNew && this.#listed.size >= LISTED_MAX) this.#hasMore = true;
-    else this.#listed.set(id, { bucket, key, hasLostShares, isCreatedTwice });
+    else this.#listed.set(id, { bucket, key, hasLostShares, isCreatedTwice, isOverdrawn });
     return isNew;
   }
 

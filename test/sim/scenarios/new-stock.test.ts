@@ -219,7 +219,12 @@ describe("counts at a node that doesn't have the stock yet", () => {
 
       expect(await everywhere(shop, "all")).toEqual([0, 0, 0]);
       for (const node of shop.names) expect(await shop.take(node, "all", 1)).toMatch(/^409 .*used up 15/);
+      for (const node of shop.names) {
+        expect(await shop.health(node)).toMatch(/"name":"stock","ok":true,"warning":true.*overdrawn.* 1 record .*all/);
+        expect(await shop.getJson(node, "/v1/explain/b/all")).toMatchObject({ overdrawn: [{ path: [], by: 5 }] });
+      }
       expect(await said(await ops(shop, "us", "all", [{ op: "giveBack", by: 7 }]))).toBe("200 2");
+      expect(await shop.health("us")).not.toContain("overdrawn");
 
       expect((await ops(shop, "us", "seats", [{ op: "increment", by: 7 }])).status).toBe(409);
       expect(await said(await ops(shop, "us", "seats", [{ op: "increment", by: 6 }]))).toBe("200 10");

@@ -257,6 +257,13 @@ export const explained = z
         description:
           "The bounded counters in which the initial stocks of concurrent creations add up. Absent if there is none.",
       }),
+    overdrawn: z
+      .array(z.object({ path, by: integer }))
+      .optional()
+      .openapi({
+        description:
+          "The bounded counters that nodes have counted beyond a bound before they had the bounds. Absent if there is none.",
+      }),
     removedBeforeTheyCame: count,
     vector: vector.optional().openapi({
       description:
