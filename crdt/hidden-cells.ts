@@ -13,7 +13,7 @@ import {
   liveSumsOf,
   sumsKeysOf,
 } from "./live-counts.ts";
-import { hasOrphanReset, orphanResetsAmong } from "./orphan-resets.ts";
+import { hasOrphanReset, orphanResetsAmong, sumsKeptByResets } from "./orphan-resets.ts";
 import { samePath, startsWith } from "./path.ts";
 import { type Cell, filterRow, findCells, hasKind, idOf, isTombstone, type Row, type TombstoneCell } from "./row.ts";
 import { LASTING_MS } from "./tombstone.ts";
@@ -137,7 +137,8 @@ export function hidingIn(row: Row): Hiding {
     const late = withIgnoredSums(cells);
     if (isPlain && removed.length + duplicates.length + late.length === 0) return [];
     ignored.push(...late);
-    const sums = liveSumsOf(cells, removed, duplicates);
+    const shown = cells.filter(({ dot }) => !hidden.has(dot));
+    const sums = liveSumsOf(cells, removed, duplicates, sumsKeptByResets(shown, removed));
     for (const tombstone of above) if (cancels(tombstone.content.ranges, sums, duplicates)) inUse.add(tombstone);
     for (const cell of cells) if (isRemovedCounts(cell, sums)) hidden.add(cell.dot);
     return [{ cells, sums, duplicates }];

@@ -21,8 +21,8 @@ import type { Cell, DuplicatedCount } from "./row.ts";
 /** One run's sums, as far as all cells of the counter tell. */
 export interface LiveSums extends SeenSums {
   readonly live: readonly CountRange[];
-  /** True if a tombstone names these sums, and they have no live count and no duplicate of one. Neither readers nor
-   *  writers see them. */
+  /** True if a tombstone names these sums, they have no live count and no duplicate of one, and no reset needs them.
+   *  Neither readers nor writers see them. */
   readonly isRemoved: boolean;
   /** True if nothing is live but a duplicate of an increment whose other duplicate was deleted. Readers don't see these
    *  sums. */
@@ -34,11 +34,13 @@ export type DuplicatedRanges = readonly CountRange[];
 
 /** @param cells the cells of one counter
  *  @param removed the ranges of the tombstones at its path and above
+ *  @param ofResets the keys of the sums that a reset needs (orphan-resets.ts)
  *  @returns the sums by `sumsKey`, without those before the fold */
 export function liveSumsOf(
   cells: readonly Cell[],
   removed: readonly CountRange[],
   groups: readonly DuplicatedRanges[],
+  ofResets: ReadonlySet<string>,
 ): Map<string, LiveSums> {
   const fold = foldAmong(cells);
   const counts = (name: SumsName): boolean => !isBefore(name, fold);
@@ -64,10 +66,8 @@ export function liveSumsOf(
     [...totals].map(([key, sums]) => {
       const left = live.get(key) ?? [];
       const isEmpty = !needed.has(key);
-      return [
-        key,
-        { ...sums, live: left, isRemoved: isEmpty && named.has(key), isLeftover: isEmpty && leftovers.has(key) },
-      ];
+      const isRemoved = isEmpty && named.has(key) && !ofResets.has(key);
+      return [key, { ...sums, live: left, isRemoved, isLeftover: isEmpty && leftovers.has(key) }];
     }),
   );
 }

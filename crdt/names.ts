@@ -5,6 +5,7 @@ import { sumsKey } from "./counter.ts";
 import { clientsPartOf } from "./escrow-counter.ts";
 import { countersAmong, hasId, hidingIn } from "./hidden-cells.ts";
 import { shownRangesOf, sumsKeysOf, withOtherDuplicates } from "./live-counts.ts";
+import { sumsKeptByResets } from "./orphan-resets.ts";
 import { samePath, startsWith } from "./path.ts";
 import { cellsBelow, elementsAt } from "./path-index.ts";
 import { type Cell, idOf, largeCells, type Row } from "./row.ts";
@@ -66,7 +67,7 @@ export function stockKey(share: Cell): string {
 }
 
 /** The cells of which the names cover everything. A sum with one unnamed count, or with a duplicate of one, is not
- *  among them.
+ *  among them, and neither is a sum that an unnamed reset needs.
  *  @param cells from a row as readers see it, with all cells of each counter
  *  @param stored the stored row, which knows the duplicates of increments */
 export function namedAmong(cells: readonly Cell[], { ids, ranges }: Names, stored: Row): Cell[] {
@@ -77,7 +78,11 @@ export function namedAmong(cells: readonly Cell[], { ids, ranges }: Names, store
   const sums = new Set(all.map(sumsKey));
   for (const counter of countersAmong(cells)) {
     const unnamed = new Set(subtract(withDuplicatesIn(stored, shownRangesOf(counter)), all).map(sumsKey));
-    const isWhole = (key: string): boolean => sums.has(key) && !unnamed.has(key);
+    const kept = sumsKeptByResets(
+      counter.filter((cell) => hasId(cell) && !isNamed(idOf(cell))),
+      all,
+    );
+    const isWhole = (key: string): boolean => sums.has(key) && !unnamed.has(key) && !kept.has(key);
     named.push(...counter.filter((cell) => !hasId(cell) && sumsKeysOf(cell).every(isWhole)));
   }
   return named;

@@ -1,5 +1,6 @@
 import type { Summarizer } from "./blocks.ts";
 import { isOfCounter } from "./content.ts";
+import { type CountRange, hasCounts, type SeenSums } from "./count-ranges.ts";
 import { sumsKey } from "./counter.ts";
 import type { Add } from "./entry.ts";
 import { type Cell, findCells, largeCells, type Row } from "./row.ts";
@@ -35,6 +36,16 @@ export function orphanResetsAmong(cells: readonly Cell[]): readonly Cell[] {
 export function hasOrphanReset(row: Row): boolean {
   const parts = largeCells(row)?.each(countersIn) ?? [countersIn([...row.cells.values()])];
   return parts.some(({ resets }) => resets.map(placeOf).some((at) => !parts.some(({ withSums }) => withSums.has(at))));
+}
+
+/** A delete that names only counts after a reset has seen neither the reset nor what it cancelled, so the 0 stays. Returns
+ *  the keys of the sums that must be neither hidden nor removed for that reason.
+ *  @param removed the ranges that deletes name */
+export function sumsKeptByResets(cells: readonly Cell[], removed: readonly CountRange[]): Set<string> {
+  const isUntouched = (seen: SeenSums): boolean =>
+    removed.every((range) => sumsKey(range) !== sumsKey(seen) || (hasCounts(range) && range.from >= seen[range.side]));
+  const seen = cells.flatMap(({ content }) => (content.kind === "reset" && content.needsSums ? content.seen : []));
+  return new Set(seen.filter(isUntouched).map(sumsKey));
 }
 
 /** A sum that a tombstone names is hidden once a reset has cancelled the rest of it. Such a reset must show by itself.

@@ -24,6 +24,14 @@ export const ofTheRemovals: readonly Mutant[] = [
     "withOtherDuplicates(counting, groups).map",
     "counting.map",
   ]),
+  inFile("crdt/names.ts")("reset-goes-with-later-counts", written(/reset-goes-with-later-counts$/), [
+    " && !kept.has(key)",
+    "",
+  ]),
+  inFile("crdt/live-counts.ts")("reset-goes-with-concurrent-counts", written(/reset-goes-with-concurrent-counts$/), [
+    " && !ofResets.has(key)",
+    "",
+  ]),
   inFile("crdt/names.ts")("hidden-copy-counts-as-named", by("deletes", /with an earlier context/), [
     "withDuplicatesIn(stored, shownRangesOf(counter))",
     "shownRangesOf(counter)",

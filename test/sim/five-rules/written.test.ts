@@ -26,6 +26,9 @@ const SCHEDULES: Record<string, string> = {
   "repeated-value-gets-new-id":
     "backup; bob set r; bob sync; ada sync; ada set r; ada sync; restore; ada sync; ada again; bob sync; bob again",
   "repeated-count-gets-new-id": "backup; bob count c; bob sync; ada sync; ada reset c; ada sync; restore",
+  "reset-goes-with-later-counts": "eu1 count c; eu1 reset c; bob count c; bob delete; bob sync; wait",
+  "reset-goes-with-concurrent-counts":
+    "eu1 count c; cut; us1 reset c; bob count c; bob delete; bob sync; heal; wait; ada sync; ada delete",
   "removal-may-miss-after-loss": "eu1 add s p; eu1 add s q; backup; eu1 remove s p; ada sync; ada drop s; restore",
   "move-gives-new-ids": "eu1 add s p; ada sync; ada remove s p; move",
   "move-drops-tombstones": "cut; bob add s p; bob sync us1; ada sync us1; ada remove s p; lose; ada sync; move",
