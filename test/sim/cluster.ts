@@ -105,6 +105,7 @@ export class SimCluster {
   /** Called when a node has ended because it is no member any more. */
   onNodeLeft: (name: string) => void = () => {};
   onNodeStarted: (name: string, running: RunningNode) => void = () => {};
+  onFollowerStarted: (name: string, running: RunningNode) => void = () => {};
   /** Each of these may change what a process is started with. */
   readonly beforeStart: ((name: string, launch: Launch) => Launch)[] = [];
 
@@ -205,6 +206,7 @@ export class SimCluster {
         if (!node.alive) return;
         member.running = running;
         if (this.members.has(name)) this.onNodeStarted(name, running);
+        else this.onFollowerStarted(name, running);
         void running.failed.then((reason) => this.#ended(member, node, reason));
         void running.gone.then(() => running.stop()).then(() => this.#left(member, node));
       },

@@ -84,7 +84,18 @@ export class HomeWatch {
     );
   }
 
-  started(node: string, { plane, placement: { shards, links } }: RunningNode): void {
+  /** Watches each node that starts from now on. A follower holds no shard. But it sends calls to holders, and may use a member as the
+   *  proxy of a detour. */
+  attach(cluster: SimCluster): void {
+    const { onNodeStarted } = cluster;
+    cluster.onNodeStarted = (node, running) => {
+      this.#started(node, running);
+      onNodeStarted(node, running);
+    };
+    cluster.onFollowerStarted = (node, { placement }) => this.#watchLinks(node, placement.links);
+  }
+
+  #started(node: string, { plane, placement: { shards, links } }: RunningNode): void {
     plane.onChange(() => {
       for (const { first } of plane.state?.sharding?.retired ?? []) this.#retired.add(first);
     });
@@ -99,6 +110,10 @@ export class HomeWatch {
       replica.owners.onChange(tell);
       tell();
     });
+    this.#watchLinks(node, links);
+  }
+
+  #watchLinks(node: string, links: RunningNode["placement"]["links"]): void {
     const open = links.open.bind(links);
     links.open = (to, kind, first) => {
       this.wall.sent(node, to, first, kind);

@@ -137,10 +137,10 @@ class Run {
     this.#violations.onAdd = ({ invariant, text }) => this.#cluster.kernel.note("violation", `${invariant}: ${text}`);
     this.#moves = new MoveWatch(this.#replicas, this.#violations, () => this.#cluster.kernel.nowMs);
     this.#operator = plan.moves && new Operator(this.#cluster, this.#moves, plan.moves, seededRng(plan.seed + 0x09e7));
-    this.#cluster.onNodeStarted = (name, running) => {
-      watch?.started(name, running);
+    this.#cluster.onNodeStarted = (_, running) => {
       if (plan.moves) this.#moves.started(running.plane);
     };
+    watch?.attach(this.#cluster);
     if (onEvent) this.#cluster.kernel.onEvent = onEvent;
     this.#tally = new Tally(this.#cluster, seededRng(plan.seed + 0x7a11), (plan.moves ? 1 : 5) * plan.pace.heartbeatMs);
     this.#tables = new RunTables(
