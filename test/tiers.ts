@@ -24,7 +24,6 @@ export const QUICK_BY_FOLDER: Readonly<Record<string, readonly string[]>> = {
   "src/replica": [
     "replica/{closing,durability,encryption,levels,migration,outbox,pipeline,retention,sessions}",
     "replica/documents/engines",
-    "sim/first-seeds",
   ],
   "src/replica/documents/threads": ["e2e/engine-threads"],
   "src/cluster/backup": ["cluster/backup/{archive,chain,format,replaying,schedule,verify}"],
