@@ -122,8 +122,8 @@ export class ShareMerger {
   /** Resolves with false if a write must be tried again. */
   async #write(requests: readonly ClientWrite[]): Promise<boolean> {
     let isDone = true;
-    for (let at = 0; at < requests.length && !this.#task.isStopped; at += STEP) {
-      const part = requests.slice(at, at + STEP);
+    for (const part of this.#options.pipeline.stepsOf(requests, STEP)) {
+      if (this.#task.isStopped) break;
       const results = await this.#options.pipeline.write(part).catch(ignoreTransient);
       const refused = part.filter((_, i) => !results || isTransient(results[i]));
       for (const request of refused) this.#enqueue(request);

@@ -120,8 +120,8 @@ export class StockReclaim {
   }
 
   async #write(requests: readonly ClientWrite[]): Promise<void> {
-    for (let at = 0; at < requests.length; at += STEP) {
-      const results = await this.#options.pipeline.write(requests.slice(at, at + STEP));
+    for (const step of this.#options.pipeline.stepsOf(requests, STEP)) {
+      const results = await this.#options.pipeline.write(step);
       const error = results.find((result) => result instanceof Error);
       if (error) throw error;
     }

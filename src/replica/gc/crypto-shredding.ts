@@ -30,11 +30,11 @@ export async function purgeShredded({ store, pipeline, owners, peers }: ErasingO
       }
     if (owners.notServing !== null || peers.nearestFirst().some(({ isUp, node }) => isUp && node < owners.self))
       continue;
-    for await (const rows of pagesOf(store, records))
-      await pipeline.write(
-        rows.map(({ key }): ClientWrite => {
-          return { bucket, key, ops: [{ path: [], removeAll: true }], seen: "blind", ...ERASED };
-        }),
-      );
+    for await (const rows of pagesOf(store, records)) {
+      const removals = rows.map(({ key }): ClientWrite => {
+        return { bucket, key, ops: [{ path: [], removeAll: true }], seen: "blind", ...ERASED };
+      });
+      for (const step of pipeline.stepsOf(removals)) await pipeline.write(step);
+    }
   }
 }

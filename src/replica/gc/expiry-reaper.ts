@@ -12,6 +12,7 @@ import { dueBucket, dueMs, dueRow } from "../expiry/expiry-index.ts";
 import { recordOfAuxRow } from "../rows/aux-rows.ts";
 import type { ClientWrite } from "../types/records.ts";
 import type { ReplicaSet } from "../types/replica-set.ts";
+import { ignoreTransient } from "../types/transient-errors.ts";
 import { Unavailable } from "../types/unavailable.ts";
 import type { Pipeline } from "../write/pipeline.ts";
 import { HoldExpiry, type HoldExpiryOptions } from "./hold-expiry.ts";
@@ -193,9 +194,13 @@ export class ExpiryReaper {
       if (at !== endMs) moved.push(dueRow(record, at, false), dueRow(record, endMs));
     }
     if (moved.length > 0) await pipeline.housekeep(commitOf({ rows: moved }));
-    const removed = removals.length > 0 ? await pipeline.write(removals) : [];
-    const left = (await Promise.all(held.map((end) => end()))).filter((isDone) => !isDone).length;
-    return remaining + left + removed.filter((result) => result instanceof Error || result.entry === null).length;
+    // A refused removal must not end the sweep: later records would not be reported as expired.
+    for (const step of pipeline.stepsOf(removals)) {
+      const results = await pipeline.write(step).catch(ignoreTransient);
+      remaining += results?.filter((result) => result instanceof Error || result.entry === null).length ?? step.length;
+    }
+    const ended = await Promise.all(held.map((end) => end().catch(ignoreTransient)));
+    return remaining + ended.filter((isDone) => !isDone).length;
   }
 
   #mayRemove(row: Row, endMs: number, nowMs: number, removableMs: number): boolean {

@@ -92,7 +92,7 @@ export class ReceiptGc {
         ? []
         : [{ ...record, ops: [{ path: [], removeAll: true } as const], seen: { dots }, ...OVER }];
     });
-    if (writes.length > 0) await this.#options.pipeline.write(writes);
+    for (const step of this.#options.pipeline.stepsOf(writes)) await this.#options.pipeline.write(step);
   }
 }
 

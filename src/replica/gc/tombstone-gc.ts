@@ -231,11 +231,9 @@ export class TombstoneGc {
 
   async #write(writes: readonly GcWrite[]): Promise<number> {
     const { pipeline } = this.#options;
-    // Clients need part of the pipeline's queue.
-    const step = Math.ceil(pipeline.queuedWritesMax / 2);
     let changed = 0;
-    for (let at = 0; at < writes.length; at += step) {
-      const results = await pipeline.write(writes.slice(at, at + step));
+    for (const step of pipeline.stepsOf(writes)) {
+      const results = await pipeline.write(step);
       changed += results.filter((result) => !(result instanceof Error) && result.entry).length;
     }
     return changed;

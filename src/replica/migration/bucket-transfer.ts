@@ -169,10 +169,8 @@ export class BucketTransfer {
     const { owners, pipeline } = this.#options;
     owners.mustServe();
     owners.keys.mustBeHere();
-    // The pipeline refuses more writes than its queue holds, and clients need part of that queue.
-    const step = Math.min(STEP.limit, Math.ceil(pipeline.queuedWritesMax / 2));
-    for (let at = 0; at < writes.length; at += step) {
-      const results = await pipeline.write(writes.slice(at, at + step));
+    for (const step of pipeline.stepsOf(writes, STEP.limit)) {
+      const results = await pipeline.write(step);
       const refusal = results.find((result) => result instanceof Error);
       if (refusal) throw refusal;
     }

@@ -154,14 +154,17 @@ export class Pipeline {
     this.#actor.renewAfter(startMs);
   }
 
-  get queuedWritesMax(): number {
-    return this.#options.limits.queuedWrites;
+  /** Splits the writes of a background job into steps for `write`, which refuses more writes than the queue holds. A
+   *  step takes at most half of the queue, because clients need the rest. */
+  *stepsOf<T extends Write>(writes: readonly T[], stepMax = Number.POSITIVE_INFINITY): Generator<T[], void> {
+    const size = Math.max(1, Math.min(stepMax, Math.ceil(this.#options.limits.queuedWrites / 2)));
+    for (let at = 0; at < writes.length; at += size) yield writes.slice(at, at + size);
   }
 
   /** @param isAtomic either all requests are applied or none is; if none is, each result is the same refusal */
   write(requests: readonly Write[], isAtomic = false): Promise<(Accepted | Error)[]> {
-    this.#enqueue(requests.length);
     return new Promise((resolve) => {
+      this.#enqueue(requests.length);
       const done = (results: (Accepted | Error)[]): void => {
         this.#queuedWrites -= requests.length;
         for (const result of results) if (!(result instanceof Error)) this.writes += 1;
@@ -188,7 +191,7 @@ export class Pipeline {
   }
 
   #enqueue(writes: number): void {
-    if (this.#queuedWrites + writes > this.queuedWritesMax)
+    if (this.#queuedWrites + writes > this.#options.limits.queuedWrites)
       throw new Unavailable("overloaded", "too many writes wait for this node's disk; try again shortly");
     this.#queuedWrites += writes;
   }
