@@ -14,6 +14,7 @@ import {
   waitingFor,
   writeAmounts,
 } from "./escrow-share.ts";
+import { isLaterState } from "./escrow-state.ts";
 import type { Cell, DuplicatedChange, Row, ShareChange } from "./row.ts";
 
 // Duplicates in counters with bounds, where each node has applied the request to its own shares. duplicates.ts has the
@@ -40,13 +41,14 @@ type ShareCell = Cell & { readonly content: ShareContent };
 
 /** Each share in its latest state. */
 function sharesOf({ cells }: Pick<Row, "cells">): Map<DotKey, ShareContent> {
-  const shares = new Map<DotKey, ShareContent>();
+  const latest = new Map<DotKey, ShareCell>();
   for (const cell of cells.values()) {
     if (!isShare(cell)) continue;
     const name = dotKey(nameOf(cell));
-    if ((shares.get(name)?.version ?? -1) < cell.content.version) shares.set(name, cell.content);
+    const known = latest.get(name);
+    if (!known || isLaterState(cell, known)) latest.set(name, cell);
   }
-  return shares;
+  return new Map([...latest].map(([name, { content }]) => [name, content]));
 }
 
 function isShare(cell: Cell): cell is ShareCell {
@@ -109,6 +111,12 @@ function compareChanges([a]: readonly ShareChange[], [b]: readonly ShareChange[]
   return a && b ? compareDots(a.share, b.share) || a.version - b.version : 0;
 }
 
+/** The greater duplicate sells less, so less stock returns if it doesn't count. */
+function compareAmounts(a: readonly ShareChange[], b: readonly ShareChange[]): number {
+  const [x, y] = [a.reduce(sumOf, NO_AMOUNTS), b.reduce(sumOf, NO_AMOUNTS)];
+  return Number(x.value - y.value || x.down - y.down || x.up - y.up);
+}
+
 function compareDuplicated([a = []]: DuplicatedChange, [b = []]: DuplicatedChange): number {
   return compareChanges(a, b);
 }
@@ -121,9 +129,9 @@ export function withChange(
 ): readonly DuplicatedChange[] {
   const keys = new Set(change.map(changeKey));
   const isSame = (other: DuplicatedChange): boolean => other.some((duplicate) => keys.has(changeKey(duplicate)));
-  const duplicates = new Map(
-    [...known.filter(isSame).flat(), ...change].map((duplicate) => [changeKey(duplicate), duplicate]),
-  );
+  // A rolled-back node may use a version twice. The last one stays, so that the order of arrival doesn't matter (I3).
+  const all = [...known.filter(isSame).flat(), ...change].sort(compareAmounts);
+  const duplicates = new Map(all.map((duplicate) => [changeKey(duplicate), duplicate]));
   const joined = [...duplicates.values()].sort(compareChanges);
   return leftOf(row, [...known.filter((other) => !isSame(other)), joined].sort(compareDuplicated));
 }

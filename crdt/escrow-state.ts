@@ -44,6 +44,17 @@ export interface Share extends Omit<ShareContent, "kind" | "moves" | "waiting">,
  *  hundreds. */
 const sharesByCell = new WeakMap<SeenCell, Share>();
 
+/** Compares two cells of one share. Their versions are equal only after a rollback. Then the dots decide, and not the order of the
+ *  cells, which differs between nodes. A cell without a dot belongs to the write that is being planned. */
+export function isLaterState(a: Pick<SeenCell, "dot" | "content">, b: Pick<SeenCell, "dot" | "content">): boolean {
+  const [first, second] = [a, b].map(({ content }) => (content.kind === "share" ? content.version : 0)) as [
+    number,
+    number,
+  ];
+  if (first !== second) return first > second;
+  return a.dot !== null && b.dot !== null && compareDots(a.dot, b.dot) > 0;
+}
+
 /** @param cells of one path */
 export function sharesIn(cells: readonly SeenCell[]): Share[] {
   const shares = new Map<DotKey | null, Share>();
@@ -53,7 +64,7 @@ export function sharesIn(cells: readonly SeenCell[]): Share[] {
     sharesByCell.set(cell, share);
     const key = share.name && dotKey(share.name);
     const known = shares.get(key);
-    const latest = known && known.version > share.version ? known : share;
+    const latest = known?.cells.some((other) => isLaterState(other, cell)) ? known : share;
     shares.set(key, known ? { ...latest, cells: [...known.cells, cell] } : share);
   }
   return ranked([...shares.values()]);
