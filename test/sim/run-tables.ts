@@ -56,6 +56,7 @@ export class RunTables {
     if (known) return known;
     const files = new SimTables(this.#rng.fork(), (range) => this.#readStored(name, range));
     files.onShown = ({ table }, rows) => table === PROMISED_NAME && this.onShown(name, rows);
+    files.isReplicaWhole = () => this.#cluster.member(name).running?.replica.readiness.check(true).ready ?? false;
     this.#files.set(name, files);
     return files;
   }

@@ -44,6 +44,8 @@ export class SimTables implements TableFiles {
   isOver = false;
   /** Called after each transaction of a whole table: SQL may show these rows. */
   onShown: (table: AgreedTable, rows: ReadonlyMap<string, TableRow>) => void = () => {};
+  /** False while the node's replica catches up. */
+  isReplicaWhole: () => boolean = () => true;
 
   constructor(rng: Rng, readStored: ReadStored) {
     this.#rng = rng;
@@ -63,6 +65,7 @@ export class SimTables implements TableFiles {
       readStored: this.#readStored,
       isDamaged: () => !this.isOver && this.#rng.below(DAMAGED) === 0,
       isRefused: () => this.#rng.below(REFUSED) === 0,
+      isReplicaWhole: () => this.isReplicaWhole(),
       onShown: (rows) => this.onShown(table, rows),
     });
     return kept.user;
@@ -93,6 +96,7 @@ interface Machine {
   readonly readStored: ReadStored;
   readonly isDamaged: () => boolean;
   readonly isRefused: () => boolean;
+  readonly isReplicaWhole: () => boolean;
   readonly onShown: (rows: Kept["rows"]) => void;
 }
 
@@ -102,6 +106,8 @@ class SimTable implements TableFile {
   readonly notes: ReadonlyMap<string, string>;
   readonly #kept: Kept;
   readonly #machine: Machine;
+  /** True while the table refuses queries. The first write after its replica has caught up may still have older rows. */
+  #isTorn = false;
 
   constructor(kept: Kept, machine: Machine) {
     this.#kept = kept;
@@ -153,8 +159,13 @@ class SimTable implements TableFile {
         kept.mark = mark;
         kept.isWhole = mark.seen.length > 0;
       }
-      if (kept.isWhole) this.#machine.onShown(kept.rows);
+      if (this.#isTorn) this.#isTorn = !this.#machine.isReplicaWhole();
+      else if (kept.isWhole) this.#machine.onShown(kept.rows);
     });
+  }
+
+  tear(): void {
+    this.#isTorn = true;
   }
 
   async writeNoted(rows: readonly TableRow[], gone: readonly string[], notes: Notes): Promise<void> {
