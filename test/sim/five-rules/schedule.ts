@@ -399,7 +399,7 @@ class Schedule {
     if (id !== old.id) this.#repeats.set(write, id);
   }
 
-  /** An edit that is sent again has also seen the repeats of the device's edits that its author saw, unless those are listed. */
+  /** An edit that is sent again has also seen and meant the repeats of the device's edits that its author saw, unless those are listed. */
   #withRepeats(device: Device, edit: Write): Write {
     const live = this.#stored(device).flatMap(({ id, refusal }) => (refusal ? [] : id));
     const repeatOf = (write: Write): Write | undefined => {
@@ -409,7 +409,8 @@ class Schedule {
     };
     const latest = (write: Write): Write => repeatOf(write) ?? write;
     const view = edit.view && { ...edit.view, shown: edit.view.shown.map(latest) };
-    return { ...edit, saw: new Set([...edit.saw, ...[...edit.saw].map(latest)]), ...(view && { view }) };
+    const withLatest = (writes: ReadonlySet<Write> = new Set()) => new Set([...writes, ...[...writes].map(latest)]);
+    return { ...edit, saw: withLatest(edit.saw), meant: withLatest(edit.meant), ...(view && { view }) };
   }
 
   // ---- connections

@@ -2,7 +2,7 @@ import { expect, it } from "vitest";
 import type { Op } from "./oracle.ts";
 import { KEYS, NODES, runSteps, SKIPPED, type Step, THREE_NODES, UNJUDGED } from "./schedule.ts";
 
-// Short schedules for mistakes that random ones seldom meet. Each has the name of the planted bug that it finds
+// Short schedules for mistakes that random ones seldom meet. Most have the name of the planted bug that they find
 // (test/mutants/of-the-removals.ts). The oracle supplies all expected results.
 //
 // A step is a fault, a node's write, or a device's edit or action. A device connects to eu1 unless the step names us1, and `if` gives an
@@ -47,6 +47,8 @@ const SCHEDULES: Record<string, string> = {
     "eu1 add s p; ada sync; ada remove s q; cut; eu1 add s q; ada silence; ada sync; ada again; ada sync us1",
   "again-takes-new-token":
     "backup; bob add s p; bob sync; ada sync; ada drop s; ada sync; restore; eu1 add s q; ada sync; ada again; ada sync",
+  "own-creation-sent-again":
+    "bob add s p; bob sync; bob add s p; backup; bob sync; bob delete; restore; bob add s q; bob drop s if",
 };
 
 const DEVICES = ["ada", "bob"];
