@@ -210,6 +210,8 @@ export interface Edit extends LegacyEdit {
   readonly id?: number | undefined;
   /** The ids that it had before it was refused and sent again. */
   readonly formerIds?: readonly number[];
+  /** The ranges that its counts had under those ids. */
+  readonly formerCounts?: readonly string[];
   /** One for each record. */
   readonly parts: readonly Part[];
   /** The feed's token of what its author saw. Empty if no token covers that. */

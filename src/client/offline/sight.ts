@@ -7,7 +7,7 @@ import type { Edit, Part, Refusal, Saw } from "./device.ts";
 import { type Pending, partsOf } from "./edit-index.ts";
 import { legacySight } from "./legacy/sight.ts";
 import type { LocalStore } from "./local-store.ts";
-import { sawEdit } from "./names.ts";
+import { rangesIn, rangesLeft, sawEdit } from "./names.ts";
 import { type Item, itemsOf, meets, withPart } from "./values.ts";
 
 // What the author of an edit saw. The edit stores this, so that it removes exactly those values however late it arrives.
@@ -58,9 +58,12 @@ export function sightAgain(store: LocalStore, old: Edit): Sight {
     ? /seen-lost|precondition/.test(slug)
     : old.isLost || old.repeats || /seen-lost|restored|own-edit-away/.test(slug);
   if (!old.id) return usesCurrentValues ? sightOf(store, parts) : same;
-  const formerIds = [...(old.formerIds ?? []), old.id];
-  if (!usesCurrentValues) return old.isAsked ? same : { ...withNewId(same, store.newId()), formerIds };
-  const now = { ...sightOf(store, parts), formerIds };
+  const former = {
+    formerIds: [...(old.formerIds ?? []), old.id],
+    formerCounts: [...(old.formerCounts ?? []), ...(old.taken?.counts.flat().map(([, range]) => range) ?? [])],
+  };
+  if (!usesCurrentValues) return old.isAsked ? same : { ...withNewId(same, store.newId()), ...former };
+  const now = { ...sightOf(store, parts), ...former };
   if (!old.isAsked || !now.id) return now;
   // What the old edit has named may still come back, and must stay removed. No one token covers all that the new edit names.
   const saw = now.saw?.map((part, at): Saw => {
@@ -80,9 +83,12 @@ function withNewId(sight: Sight, id: number): Sight {
 function withNewOwnIds(store: LocalStore, { key, saw }: Pending): Saw {
   const own = [...(saw?.own ?? [])];
   const newIds = new Map<number, number>();
+  const named = saw?.names?.flat() ?? [];
+  const sawCount = ({ formerCounts = [] }: Edit): boolean =>
+    rangesIn(formerCounts).some((range) => rangesLeft(range, rangesIn(named)).length === 0);
   for (const { edit } of store.work(key))
     for (const id of edit.formerIds ?? [])
-      if (edit.id && (sawEdit(saw, id) || saw?.names?.flat().includes(`${id}`))) {
+      if (edit.id && (sawEdit(saw, id) || named.includes(`${id}`) || sawCount(edit))) {
         own.push([id, id], [edit.id, edit.id]);
         newIds.set(id, edit.id);
       }

@@ -6,7 +6,7 @@ import { KEYS, NODES, runSteps, SKIPPED, type Step, THREE_NODES, UNJUDGED } from
 // (test/mutants/of-the-removals.ts). The oracle supplies all expected results.
 //
 // A step is a fault, a node's write, or a device's edit or action. A device connects to eu1 unless the step names us1, and `if` gives an
-// edit a condition. After the last step the partition heals, and first Ada and then Bob sync, send their listed edits again, and sync.
+// edit a condition. `again first` sends only the first listed edit again. After the last step the partition heals, and first Ada and then Bob sync, send their listed edits again, and sync.
 // A schedule that names ap1 has three nodes. `us1 isolate` cuts us1 off, and `us1 overtake` gives ap1 only the log entries of us1.
 
 const SCHEDULES: Record<string, string> = {
@@ -49,6 +49,8 @@ const SCHEDULES: Record<string, string> = {
     "backup; bob add s p; bob sync; ada sync; ada drop s; ada sync; restore; eu1 add s q; ada sync; ada again; ada sync",
   "own-creation-sent-again":
     "bob add s p; bob sync; bob add s p; backup; bob sync; bob delete; restore; bob add s q; bob drop s if",
+  "own-count-sent-again":
+    "backup; ada count c; ada count c if; ada sync; ada delete; restore; ada sync; ada count c; ada again first; ada again first; ada sync; ada again",
 };
 
 const DEVICES = ["ada", "bob"];
@@ -65,7 +67,7 @@ function stepOf(text: string, at: number): Step {
   const isDevice = DEVICES.includes(who);
   const kind =
     FAULTS.find((fault) => fault === text) ?? (isDevice ? ACTIONS : NODE_FAULTS).find((name) => name === verb);
-  if (kind) return { kind, ...place };
+  if (kind) return { kind, ...place, isFirstOnly: field === "first" };
   const op = OPS.find((name) => name === verb);
   if (!op || !(isDevice || who === node)) throw new Error(`not a step: ${text}`);
   const write: Op = { op, field, element, value: op === "restock" ? 20 : at + 1 };
