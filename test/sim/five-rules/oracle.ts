@@ -115,6 +115,14 @@ export function resetMeetsDelete(history: Iterable<Pick<Taking, "write" | "saw">
   );
 }
 
+/** True for a reset that the author didn't see, if a reset that the author saw has ended all the same counts. The counter is 0 with one
+ *  of them or with both, so a node may keep only one. */
+function isSecondReset(history: History, write: Write, seen: readonly Write[]): boolean {
+  if (write.op.op !== "reset" || seen.includes(write)) return false;
+  const ended = [...history].filter((taking) => taking.write === write).flatMap(({ saw }) => [...saw]);
+  return seen.some(({ op, saw }) => op.op === "reset" && ended.every((count) => saw.has(count)));
+}
+
 export function seenAt(op: Op, known: readonly Write[]): Set<Write> {
   return new Set(known.filter((other) => takesAway(op, other)));
 }
@@ -157,7 +165,9 @@ export function reasonsFor(
 ): Record<Reason, { must: boolean; may: boolean }> {
   const { op, saw, view, meant } = write;
   const { shown, stock } = viewOf(history);
-  const isAsShown = shown.length === view?.shown.length && shown.every((other) => view.shown.includes(other));
+  const isAsShown = (values: readonly Write[]): boolean =>
+    values.length === view?.shown.length && values.every((other) => view.shown.includes(other));
+  const isClaim = Boolean(op.onlyIf) && op.op === "delete";
   const left = onlyRemoves(op) ? shown.filter((other) => takesAway(op, other) && !saw.has(other)) : [];
   const roots = rootsOf(history, shown);
   const exactly = (holds: unknown): { must: boolean; may: boolean } => ({ must: Boolean(holds), may: Boolean(holds) });
@@ -175,7 +185,10 @@ export function reasonsFor(
     absent: { must: Boolean(op.onlyIf) && shown.length === 0, may: Boolean(op.onlyIf) && mayBeAbsent },
     // A record that was created several times may count as another record.
     replaced: { must: Boolean(op.onlyIf) && isOther, may: Boolean(op.onlyIf) && (isOther || (meant?.size ?? 0) > 1) },
-    changed: exactly(op.onlyIf && op.op === "delete" && !isAsShown),
+    changed: {
+      must: isClaim && !isAsShown(shown.filter((other) => !isSecondReset(history, other, view?.shown ?? []))),
+      may: isClaim && !isAsShown(shown),
+    },
     stock: exactly(shown.some((other) => other.op.op === "restock" && saw.has(other)) && stock !== view?.stock),
     missed: { must: isMissed && !mayBeGone(left), may: isMissed },
     // A node may be unable to tell a value that is back from a concurrent one.

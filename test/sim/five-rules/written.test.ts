@@ -85,3 +85,10 @@ for (const [name, steps] of Object.entries(SCHEDULES))
     // These schedules avoid the exception for a count that two nodes took, so the oracle must not need it.
     expect([SKIPPED, UNJUDGED].filter((what) => counts.has(what))).toEqual([]);
   });
+
+it("a delete with a condition may take a counter that another client has reset, if its author had reset the same counts", async () => {
+  const steps =
+    "backup; ada count c; ada sync; ada reset c; ada delete if; restore; ada sync; eu1 count c; ada again; ada sync; ada again; eu1 reset c";
+  const counts = await runSteps(1, () => steps.split("; ").map(stepOf));
+  expect([counts.get("edits taken"), counts.get("refused: changed")]).toEqual([4, undefined]);
+});
