@@ -1,10 +1,22 @@
 import type { Asker } from "./asker.ts";
+import type { DiskState, Written } from "./checkers/disk-state.ts";
 import type { Violations } from "./checkers/history.ts";
 import { type Customer, opsPath, recordPath } from "./customer.ts";
 import { pick } from "./workload.ts";
 
 const THINK_MS = 1_200;
 const KEY = "minutes";
+
+/** True if every node that had the write when it was confirmed has lost it, and none had it back when the read began. The write may
+ *  survive elsewhere, for example at a holder whose joining was cancelled. */
+export function isLostByItsQuorum(
+  write: Written,
+  diskOf: (node: string) => Pick<DiskState, "takenAway" | "regainedMs">,
+  { confirmedMs, beganMs }: { readonly confirmedMs: number; readonly beganMs: number },
+): boolean {
+  const quorum = [...write.everAt].filter(([, sinceMs]) => sinceMs <= confirmedMs).map(([node]) => diskOf(node));
+  return quorum.every(({ takenAway, regainedMs }) => takenAway.has(write) || (regainedMs.get(write) ?? 0) > beganMs);
+}
 
 /** Adds at `w=quorum`, and reads at `r=quorum`: what was answered before is there, from whichever side of a cut. */
 export class Quorums implements Customer {
@@ -32,11 +44,22 @@ export class Quorums implements Customer {
   }
 
   async #read(node: string, before: readonly string[]): Promise<void> {
+    const beganMs = this.#asker.cluster.kernel.nowMs;
     const answer = await this.#asker.once(node, { method: "GET", path: `${recordPath(KEY)}?r=quorum` });
     if (!answer || (answer.status !== 200 && answer.status !== 404)) return;
     const has = new Set(answer.status === 200 ? (JSON.parse(answer.text) as string[]) : []);
     const text = `at ${node}, ${Math.round(this.#asker.cluster.kernel.nowMs)} ms`;
-    for (const name of before) if (!has.has(name) && !this.#isWithoutHolder(name)) this.#missing.push({ name, text });
+    for (const name of before)
+      if (!has.has(name) && !this.#isWithoutHolder(name) && !this.#isLostByAll(name, beganMs))
+        this.#missing.push({ name, text });
+  }
+
+  #isLostByAll(name: string, beganMs: number): boolean {
+    const { ledger } = this.#asker.replicaOf(KEY);
+    const [write] = ledger.byTag.get(name) ?? [];
+    const times = { confirmedMs: this.#confirmedMs.get(name) ?? 0, beganMs };
+    if (!write || !isLostByItsQuorum(write, (node) => ledger.disk(node), times)) return false;
+    return this.#asker.replicas.excuses.forLostCopy("quorum-read-misses", write, write.node, Number.POSITIVE_INFINITY);
   }
 
   /** True if a holder that had confirmed this write has been given up. Fewer than half of the holders may then have the write. */
