@@ -114,9 +114,10 @@ export const ofTheRemovals: readonly Mutant[] = [
   sight("again-keeps-old-token", written(/again-keeps-old-token$/), ['seen: "", saw }', "seen: old.seen, saw }"]),
   sight("again-takes-new-token", written(/again-takes-new-token$/), ['seen: "", saw }', "saw }"]),
   sight("repeat-of-received-edit-not-named", example(/sent again as a new edit/), [
-    "saw?.names?.flat().includes(",
-    "[].includes(",
+    "|| named.includes(",
+    "|| [].includes(",
   ]),
+  sight("own-count-sent-again", written(/own-count-sent-again$/), [" || sawCount(edit)", ""]),
   checks(
     "incarnation-guessed",
     written(/incarnation-guessed$/),
