@@ -15,7 +15,6 @@ const ONLY_IN_FULL_RUN = [
   "the simulator's long seed, and the fuzzer's check of heap growth",
   "upgrades from releases before the newest one",
   "the package's build by `prepack`, and its installation from git",
-  "the tests that are repeated on Node 20, 22 and 24",
   "the manual's site, with its links and its search",
 ];
 

@@ -42,7 +42,7 @@ async function post<T>(url: string, body: object): Promise<T> {
 /** Of a policy that is tried over what was settled before, beside the many open conflicts. */
 async function trialsMs(node: BenchNode): Promise<number[]> {
   await fill(node, { bucket: "past", count: SIZE.settled, siblings: OTHER_SIDE });
-  for (let cursor: string | undefined = ""; cursor !== undefined; )
+  for (let cursor: string | undefined = ""; cursor !== undefined;)
     ({ cursor } = await post<{ cursor?: string }>(
       `${node.url}/v1/conflicts/resolve?bucket=past${cursor && `&cursor=${encodeURIComponent(cursor)}`}`,
       { take: "shown" },
@@ -62,7 +62,7 @@ async function trialsMs(node: BenchNode): Promise<number[]> {
 /** Pages of the list one after the other, as somebody turns them. */
 async function pagesMs({ url }: BenchNode): Promise<number[]> {
   const tookMs: number[] = [];
-  for (let cursor = ""; tookMs.length < SIZE.pages; ) {
+  for (let cursor = ""; tookMs.length < SIZE.pages;) {
     const startedMs = performance.now();
     const answer = await fetch(
       `${url}/v1/conflicts?order=age&limit=50${cursor && `&cursor=${encodeURIComponent(cursor)}`}`,

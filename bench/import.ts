@@ -88,7 +88,7 @@ async function throughThree(all: readonly City[]): Promise<Figure[]> {
 }
 
 async function untilEqual(nodes: readonly BenchNode[], records: number): Promise<void> {
-  for (const endMs = performance.now() + 300_000; performance.now() < endMs; ) {
+  for (const endMs = performance.now() + 300_000; performance.now() < endMs;) {
     const states = await Promise.all(
       nodes.map(
         async ({ url }) =>

@@ -74,7 +74,7 @@ export async function answers(url: string, withinMs = START_MS): Promise<void> {
 
 /** Throws when it doesn't come true in time. */
 export async function until(what: string, isSo: () => Promise<boolean>, withinMs = START_MS): Promise<void> {
-  for (const endMs = performance.now() + withinMs; performance.now() < endMs; ) {
+  for (const endMs = performance.now() + withinMs; performance.now() < endMs;) {
     if (await isSo()) return;
     await sleep(50);
   }

@@ -36,7 +36,7 @@ async function send(port: number, requests: number, requestOf: (at: number) => s
     const socket = connect({ host: "127.0.0.1", port, noDelay: true }).setEncoding("latin1");
     while (sent < requests) {
       socket.write(requestOf(sent++));
-      for (let reply = ""; !END.test(reply); ) {
+      for (let reply = ""; !END.test(reply);) {
         reply += (await once(socket, "data"))[0];
         if (/^-/m.test(reply)) throw new Error(`a limiter's request was refused: ${reply}`);
       }

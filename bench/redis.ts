@@ -83,7 +83,7 @@ async function measure(sides: readonly Side[], command: Command, pipeline: numbe
 async function warmUp(side: Side): Promise<void> {
   progress(`warming up ${side.name}`);
   for (const command of ["SET", "GET"] as const)
-    for (let done = 0; done < Math.max(SIZE.warmUp, command === "SET" ? 20 * SIZE.keys : 0); )
+    for (let done = 0; done < Math.max(SIZE.warmUp, command === "SET" ? 20 * SIZE.keys : 0);)
       done += (await side.turn(command, 1)).requests;
 }
 

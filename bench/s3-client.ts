@@ -78,7 +78,7 @@ export async function sendPartsApart(...task: Parameters<typeof sendParts>): Pro
 
 export async function partsIn(upload: string): Promise<string[]> {
   const parts: string[] = [];
-  for (let page = "<IsTruncated>true"; page.includes("<IsTruncated>true"); ) {
+  for (let page = "<IsTruncated>true"; page.includes("<IsTruncated>true");) {
     page = await ask("GET", `${upload}&part-number-marker=${parts.length}`);
     parts.push(...(page.match(/<Part>.*?<\/Part>/g) ?? []));
   }

@@ -46,7 +46,7 @@ export async function run(): Promise<Report> {
 }
 
 async function visibleAfter(url: string, sinceMs: number): Promise<number> {
-  for (const endMs = performance.now() + 10_000; performance.now() < endMs; ) {
+  for (const endMs = performance.now() + 10_000; performance.now() < endMs;) {
     const response = await fetch(url);
     await response.arrayBuffer();
     if (response.status === 200) return performance.now() - sinceMs;

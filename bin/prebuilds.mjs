@@ -47,7 +47,7 @@ export function unpackPrebuild(into, platform = here) {
 }
 
 /** Headers that came with this Node: node-gyp then needs no download. */
-export function nodeHeaders() {
+function nodeHeaders() {
   const prefix = join(dirname(process.execPath), "..");
   return existsSync(join(prefix, "include/node/node_version.h")) ? prefix : null;
 }
@@ -58,13 +58,6 @@ export function npmCommand(args) {
   const beside = join(dirname(process.execPath), "node_modules/npm/bin/npm-cli.js");
   const script = running?.endsWith(".js") ? running : existsSync(beside) ? beside : null;
   return script ? [process.execPath, [script, ...args]] : ["npm", args];
-}
-
-/** What this system needs to compile sqlite3. */
-export function compilerHint() {
-  if (process.platform === "win32") return "Python 3 and the C++ build tools of Visual Studio";
-  if (process.platform === "darwin") return "Xcode's command line tools (xcode-select --install)";
-  return "python3, make and g++";
 }
 
 function sha256(bytes) {
@@ -108,7 +101,7 @@ function leaveOut(settings) {
 }
 
 /** Compiles sqlite3 in a folder below node_modules, beside the packages that its build asks for; returns the binary's path. */
-export function compile(into) {
+function compile(into) {
   const source = join(root, "node_modules/sqlite3");
   cpSync(source, into, { recursive: true, filter: (path) => path !== join(source, "build") });
   const version = replaceSource(into);

@@ -137,7 +137,6 @@ async function bundleProgram(exports, plugins, sqliteBinary) {
       { name: "llhttp as a default export", load: llhttpAsModule },
       { name: "compressed files", transform: unpackWhenRead },
       { name: "required packages", transform: bundleWhatIsRequired },
-      { name: "unused parts of zod", transform: extendOnlyZodType },
     ],
     output: {
       // Nothing is written there. The maps name their sources relative to this folder.
@@ -182,18 +181,10 @@ function bundleWhatIsRequired(code, id) {
   return sameLines(code.replace(made, ""));
 }
 
-/** A namespace that is passed to a function keeps all its exports in the bundle. This function reads only one of zod's. */
-function extendOnlyZodType(code, id) {
-  if (!id.endsWith(join("@hono", "zod-openapi", "dist", "index.mjs"))) return null;
-  const call = "extendZodWithOpenApi(z);";
-  if (!code.includes(call)) throw new Error(`${id} no longer has the line ${call}`);
-  return sameLines(code.replace(call, "extendZodWithOpenApi({ ZodType: z.ZodType });"));
-}
-
 /** WebAssembly without the names of its functions. Only stack traces of a trap show them, and they take 70 kB of the package. */
 function withoutCustomSections(wasm) {
   const kept = [wasm.subarray(0, 8)];
-  for (let start = 8; start < wasm.length; ) {
+  for (let start = 8; start < wasm.length;) {
     // A section is its kind, its size in LEB128, and its content. Kind 0 is a custom section.
     let [end, sizeBytes] = [start + 1, 0];
     for (let scale = 1, more = true; more; scale *= 128) {

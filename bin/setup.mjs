@@ -16,11 +16,10 @@ import {
   utimesSync,
   writeFileSync,
 } from "node:fs";
-import { isBuiltin } from "node:module";
 import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { writeBuildId } from "./build-id.mjs";
-import { compile, compilerHint, nodeHeaders, npmCommand, SQLITE_VERSION, unpackPrebuild } from "./prebuilds.mjs";
+import { npmCommand, SQLITE_VERSION, unpackPrebuild } from "./prebuilds.mjs";
 import { updateBundle } from "./program.mjs";
 import { changedMs, newestSourceMs } from "./sources.mjs";
 
@@ -76,8 +75,7 @@ function fail(line) {
 }
 
 function checkNode() {
-  const [major, minor] = process.versions.node.split(".").map(Number);
-  if (major > 20 || (major === 20 && minor >= 20)) return;
+  if (Number.parseInt(process.versions.node, 10) >= 26) return;
   fail(`Node ${process.versions.node} is too old: Starling needs ${manifest.engines.node} (https://nodejs.org)`);
 }
 
@@ -111,28 +109,15 @@ function installArguments() {
 function provideSqlite() {
   const work = mkdtempSync(join(root, "node_modules/.sqlite-"));
   try {
-    const prebuilt = unpackPrebuild(work);
-    placeBinary(prebuilt);
-    const whyNot = sqliteProblem();
-    if (whyNot === null) return;
-    // Without a binary the node uses the SQLite inside Node, where there is one (src/storage/sqlite/engines.ts).
-    // The node tries this one first, so it may only stay if it fails with an error. With another C library, such as musl, it may crash.
-    if (!sqliteInstalled().throws) rmSync(BINARY, { force: true });
-    if (isBuiltin("node:sqlite")) return;
-    const reason = prebuilt
-      ? `its binary needs glibc 2.34 or later, and doesn't load here (${whyNot})`
-      : "it has no binary for this machine";
-    say(`compiling sqlite3 (a minute or two), because ${reason}`);
-    placeBinary(compile(join(work, "sqlite3")));
+    placeBinary(unpackPrebuild(work));
   } catch (error) {
-    fail(
-      `${error.message}\nsetup: compiling sqlite3 needs ${compilerHint()}. Or use Node 22.13 or later, which has its own SQLite`,
-    );
+    fail(error.message);
   } finally {
     rmSync(work, { recursive: true, force: true });
   }
-  const problem = sqliteProblem();
-  if (problem !== null) fail(`sqlite3 does not load: ${problem}`);
+  // Without a binary the node uses the SQLite inside Node (src/storage/sqlite/engines.ts).
+  // The node tries this one first, so it may only stay if it fails with an error. With another C library, such as musl, it may crash.
+  if (sqliteProblem() !== null && !sqliteInstalled().throws) rmSync(BINARY, { force: true });
 }
 
 /** At once: nodes may be starting meanwhile. */
@@ -192,11 +177,8 @@ function sqliteInstalled() {
 }
 
 function npm(args) {
-  const env = { ...process.env };
-  const headers = nodeHeaders();
-  if (headers) env.npm_config_nodedir = headers;
   const started = Date.now();
-  const { status } = spawnSync(...npmCommand(args), { cwd: root, env, stdio: "inherit" });
+  const { status } = spawnSync(...npmCommand(args), { cwd: root, stdio: "inherit" });
   if (status !== 0) fail(`npm ${args[0]} failed (above)`);
   say(`npm ${args[0]} done in ${Math.round((Date.now() - started) / 1000)} s`);
 }

@@ -2,7 +2,7 @@ import { randomUUID } from "node:crypto";
 import { rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { afterAll, afterEach } from "vitest";
 import { cpuMsWithChildren } from "./cpu-times.ts";
 import { IS_FULL_RUN, SEED } from "./seed.ts";

@@ -4,7 +4,7 @@ import { closeSync, openSync, writeSync } from "node:fs";
 export function fillDisk(path: string): void {
   const file = openSync(path, "w");
   try {
-    for (let bytes = 2 ** 20; bytes >= 1; )
+    for (let bytes = 2 ** 20; bytes >= 1;)
       try {
         if (writeSync(file, Buffer.alloc(bytes)) < bytes) bytes = Math.floor(bytes / 2);
       } catch (error) {

@@ -174,7 +174,7 @@ function coverOf({ seen }: Pick<ExpiryContent, "seen">): (dot: Dot) => boolean {
 /** Builds one expired set from the consecutive cells that store it. */
 function expiredSetFrom(cells: Row["cells"], first: EndCell): ExpiredSet {
   const parts: EndCell[] = [];
-  for (let next: Cell | undefined = first; isEnd(next) && next.path.length === parts.length + 1; ) {
+  for (let next: Cell | undefined = first; isEnd(next) && next.path.length === parts.length + 1;) {
     parts.push(next);
     next = cells.get(dotKey(after(next.dot)));
   }

@@ -125,7 +125,7 @@ async function* entriesOf(
   checkPrefix(prefix);
   checkListOptions(options);
   const path = `/v1/kv/${encodeURIComponent(bucket)}?values&limit=1000&prefix=${encodeURIComponent(prefix)}`;
-  for (let next = ""; ; ) {
+  for (let next = ""; ;) {
     const page = await transport.read({ method: "GET", path: path + next }, options);
     const { items, cursor } = (await page.json()) as Page;
     for (const { key, value } of items) yield [key, decoded(codec, key, value)];

@@ -108,7 +108,7 @@ async function sendMissing(
     if (parts.includes(part)) continue;
     const start = part * PART_BYTES;
     const partSize = Math.min(PART_BYTES, bytes.size - start);
-    for (let offset = partial?.part === part ? partial.size : 0; offset < partSize; ) {
+    for (let offset = partial?.part === part ? partial.size : 0; offset < partSize;) {
       const size = Math.min(partSize - offset, partial === undefined ? PART_BYTES : pace.bytes);
       const body = await partOf(bytes, start + offset, start + offset + size);
       const fragment = size < partSize ? `&offset=${offset}&partSize=${partSize}` : "";

@@ -25,7 +25,7 @@ export async function* lastingLines(
   onError?: (error: Error) => void,
 ): AsyncGenerator<string, void> {
   let isUnreachable = false;
-  for (let pauseMs = PAUSE_MS; ; ) {
+  for (let pauseMs = PAUSE_MS; ;) {
     const request = buildRequest();
     const { signal } = request;
     if (signal?.aborted) return;

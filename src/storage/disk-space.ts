@@ -1,4 +1,3 @@
-import { execFile } from "node:child_process";
 import { open, rm, statfs } from "node:fs/promises";
 import { constants } from "node:os";
 import { join } from "node:path";
@@ -43,10 +42,8 @@ export function isDiskFull(error: unknown): boolean {
 
 /** Returns file system statistics, like Node's `statfs`. */
 export type StatFileSystem = (directory: string) => Promise<{
-  readonly type: number;
-  readonly bsize: number;
-  /** Exists from Node 24.16 on. */
-  readonly frsize?: number;
+  /** The size of a block. `bsize` is the preferred transfer size, which is larger on FUSE. */
+  readonly frsize: number;
   readonly blocks: number;
   readonly bfree: number;
   readonly bavail: number;
@@ -63,7 +60,6 @@ const RESUME_SHARE = 0.03;
 export class DiskSpace {
   readonly #directory: string;
   readonly #statFileSystem: StatFileSystem;
-  #blockBytes: number | null = null;
   #isRefused: boolean;
 
   /** @param isRefused whether a write has already failed because the disk was full */
@@ -80,10 +76,9 @@ export class DiskSpace {
 
   async measure(): Promise<DiskRoom> {
     const stats = await this.#statFileSystem(this.#directory);
-    this.#blockBytes ??= stats.frsize ?? (await blockBytes(this.#directory, stats));
     // As in `df`, blocks that are reserved for root are not part of the disk. Else they would count as used.
-    const totalBytes = (stats.blocks - stats.bfree + stats.bavail) * this.#blockBytes;
-    const freeBytes = stats.bavail * this.#blockBytes;
+    const totalBytes = (stats.blocks - stats.bfree + stats.bavail) * stats.frsize;
+    const freeBytes = stats.bavail * stats.frsize;
     const neededBytes = Math.min(RESUME_BYTES_MAX, Math.floor(RESUME_SHARE * totalBytes));
     const room = { freeBytes, totalBytes, ...(await this.#inodesIn(stats)) };
     if (!this.#isRefused || freeBytes < neededBytes) return room;
@@ -97,22 +92,4 @@ export class DiskSpace {
     if (files === 0 || (ffree === 0 && (await hasSpaceFor(this.#directory, 0)))) return {};
     return { inodes: { free: ffree, total: files } };
   }
-}
-
-/** The file system type of FUSE and virtiofs, which Docker Desktop uses for shared folders. */
-const FUSE = 0x65735546;
-const STAT_TIMEOUT_MS = 5_000;
-/** The block size of nearly all file systems. */
-const USUAL_BLOCK_BYTES = 4_096;
-
-/** The file system's block size, for Node versions that don't report `frsize`. `bsize` is the preferred transfer size, which equals
- *  the block size except on FUSE. On FUSE, the system's `stat` command is used. */
-function blockBytes(directory: string, { type, bsize }: { type: number; bsize: number }): Promise<number> {
-  if (type !== FUSE) return Promise.resolve(bsize);
-  return new Promise((resolve) => {
-    execFile("stat", ["-f", "-c", "%S", directory], { timeout: STAT_TIMEOUT_MS }, (error, text) => {
-      const bytes = Number(text);
-      resolve(error === null && bytes > 0 ? bytes : Math.min(bsize, USUAL_BLOCK_BYTES));
-    });
-  });
 }

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import type { ActorId, NodeId } from "../core/kernel/ids.ts";
 import { type Commit, commitOf, type LogRecord, type RowKey, type Store } from "./store.ts";
@@ -85,7 +85,7 @@ export function randomClaims(subject: StoreSubject): void {
   describe("any commits", () => {
     it("give what a naive list of everything gives, over any number of lives", { timeout: 240_000 }, () =>
       fc.assert(
-        fc.asyncProperty(
+        fc.property(
           fc.array(step, { maxLength: 12 }),
           fc.array(anyQuery, { minLength: 3, maxLength: 3 }),
           async (steps, queries) => {

@@ -50,7 +50,7 @@ function inSnapshots(subject: StoreSubject): void {
       const twins = [0, 1, 2, 3, 4].map((i) => rowOf("b", `twin ${i}`, "value", { slot: 7 }));
       await store.commit(commitOf({ rows: [...rows, ...twins] }));
       const read = [];
-      for (let after: SlotPlace | null = null; ; ) {
+      for (let after: SlotPlace | null = null; ;) {
         const page: SlotPage = await store.pageSlots(rangeOf(0, 490), after, sizeOf(twins.slice(0, 2)));
         if (!page.last) break;
         expect(page.rows.length).toBeGreaterThan(0);

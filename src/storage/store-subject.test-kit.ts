@@ -101,7 +101,7 @@ export async function keysIn(store: Store, bucket: string, prefix = ""): Promise
 /** Returns all rows in these slots, page by page. Rows of one slot are sorted by key. */
 export async function rowsInSlots(store: Store, from: number, to: number): Promise<RowRead[]> {
   const rows: RowRead[] = [];
-  for (let after: SlotPlace | null = null; ; ) {
+  for (let after: SlotPlace | null = null; ;) {
     const page = await store.pageSlots({ from, to }, after, ALL.maxBytes);
     if (!page.last) return rows.sort(compareSlots);
     rows.push(...page.rows);

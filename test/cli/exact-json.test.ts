@@ -1,12 +1,12 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { exactText, parseExact, sendable } from "../../src/cli/framework/exact-json.ts";
 import { exactLine } from "../../src/cli/import/numbers.ts";
 
 describe("JSON on the command line", () => {
-  test("every number comes out as it went in", () => {
+  test("every number comes out as it went in", async () => {
     const digits = fc.stringMatching(/^-?(?:0|[1-9]\d{0,24})(?:\.\d{1,24})?(?:[eE][+-]?\d{1,4})?$/);
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(digits, { maxLength: 5 }), fc.string(), (numbers, text) => {
         const json = `{"a":[${numbers.join(",")}],"b":${JSON.stringify(text)},"__proto__":{"c":${numbers[0] ?? 1}}}`;
         expect(exactText(parseExact(json))).toBe(json);
@@ -14,9 +14,9 @@ describe("JSON on the command line", () => {
     );
   });
 
-  test("other JSON is as JavaScript has it, and what is no JSON is an error", () => {
+  test("other JSON is as JavaScript has it, and what is no JSON is an error", async () => {
     const json = fc.json().map((text) => text.replaceAll("-0", "0"));
-    fc.assert(
+    await fc.assert(
       fc.property(json, (text) => {
         expect(JSON.parse(exactText(parseExact(text)))).toEqual(JSON.parse(text));
       }),

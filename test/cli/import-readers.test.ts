@@ -1,7 +1,7 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { gzipSync } from "node:zlib";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { CliError } from "../../src/cli/framework/exit.ts";
 import { entriesIn } from "../../src/cli/import/formats/rdb/entries.ts";
@@ -26,7 +26,7 @@ describe("JSON", () => {
 
   test("the values at a path are those that JSON.parse finds", () =>
     fc.assert(
-      fc.asyncProperty(
+      fc.property(
         fc.dictionary(fc.string({ unit: "grapheme" }), fc.array(fc.jsonValue({ maxDepth: 2 }))),
         fc.integer({ min: 1, max: 40 }),
         fc.constantFrom(0, 2),

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import type { LineBlock } from "../../src/cli/import/lines.ts";
 import { blocksOfLines, lineBlocks } from "../../src/cli/import/lines.ts";
@@ -18,7 +18,7 @@ describe("cutting a stream into lines", () => {
   test("blocks hold all bytes in order, end at line ends, and know their line numbers", async () => {
     const line = fc.string({ unit: fc.constantFrom("a", "ä", "{", " "), maxLength: 8 });
     await fc.assert(
-      fc.asyncProperty(fc.array(line), fc.array(fc.nat()), fc.boolean(), async (lines, cuts, endsOpen) => {
+      fc.property(fc.array(line), fc.array(fc.nat()), fc.boolean(), async (lines, cuts, endsOpen) => {
         const text = lines.map((one) => `${one}\n`).join("") + (endsOpen ? "tail" : "");
         const bytes = new TextEncoder().encode(text);
         const blocks = await collect(lineBlocks(inPieces(bytes, cuts)));

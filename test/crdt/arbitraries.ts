@@ -1,6 +1,6 @@
 // Any dot, content, cell, row, entry and vector, and what laws about them say.
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { Law } from "../../crdt/contract.test-kit.ts";
 import type { SeenSums } from "../../crdt/count-ranges.ts";
 import type {

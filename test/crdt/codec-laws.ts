@@ -1,6 +1,6 @@
 // Laws of the codec: each state has one encoding, and any other bytes are refused.
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { Law } from "../../crdt/contract.test-kit.ts";
 import { decodesOneWay } from "../../crdt/contract.test-kit.ts";
 import type { SeenSums } from "../../crdt/count-ranges.ts";

@@ -1,6 +1,6 @@
 // Laws of what was written together (crdt/causal-delivery.ts): it shows together, or not yet.
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { Law } from "../../crdt/contract.test-kit.ts";
 import type { Content, Dot, Entry, Group, PartitionState, Partitions, SeqRange } from "../../crdt/index.ts";
 import {

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { readContent } from "../../crdt/content.ts";
 import { compareRanges, intersect, unite } from "../../crdt/count-ranges.ts";
@@ -71,7 +71,7 @@ function bytesOf(write: (out: Writer) => void): Uint8Array {
 }
 
 describe("the encoding", () => {
-  it("of a row keeps ids, ranges, tombstones and incarnations", () => {
+  it("of a row keeps ids, ranges, tombstones and incarnations", async () => {
     // Cells that share a clock and an author must still keep their own incarnations.
     const cell = fc.record({ dot, path, content: newContent, stamp: newStamp, own: fc.option(incarnations) });
     const property = fc.property(fc.array(cell, { maxLength: 6 }), stamp, (all, shared) => {
@@ -81,18 +81,18 @@ describe("the encoding", () => {
       same(decodeRow(bytes), row, "the decoded row");
       expect(encodeRow(decodeRow(bytes))).toEqual(bytes);
     });
-    fc.assert(property, RUNS);
+    await fc.assert(property, RUNS);
   });
 
-  it("of a log entry keeps them", () => {
+  it("of a log entry keeps them", async () => {
     const property = fc.property(actor, few(fc.record({ path, content: newContent })), newStamp, (by, adds, at) => {
       const entry = { actor: by, first: 1, bucket: "b", key: "k", adds, removes: [], stamp: at };
       same(decodeEntry(encodeEntry(entry)), entry, "the decoded entry");
     });
-    fc.assert(property, RUNS);
+    await fc.assert(property, RUNS);
   });
 
-  it("of a stamp can be skipped, and may refer to the stamp before it", () => {
+  it("of a stamp can be skipped, and may refer to the stamp before it", async () => {
     const property = fc.property(newStamp, newStamp, (one, previous) => {
       const bytes = bytesOf((out) => writeStamp(out, one, previous));
       same(readStamp(new Reader(bytes), previous), one, "the decoded stamp");
@@ -100,15 +100,15 @@ describe("the encoding", () => {
       skipStamp(input);
       input.end();
     });
-    fc.assert(property, RUNS);
+    await fc.assert(property, RUNS);
   });
 
-  it("of a content is refused if it is truncated", () => {
+  it("of a content is refused if it is truncated", async () => {
     const property = fc.property(newContent, fc.nat(), (one, cut) => {
       const bytes = bytesOf((out) => writeContent(out, one));
       refused("a truncated content", () => readContent(new Reader(bytes.subarray(0, cut % bytes.length))));
     });
-    fc.assert(property, RUNS);
+    await fc.assert(property, RUNS);
   });
 
   it("is refused for malformed incarnations, ranges and ids", () => {
@@ -147,7 +147,7 @@ describe("ranges of counts", () => {
     expect(list.filter((range, at) => touches(range, list[at + 1]))).toEqual([]);
   }
 
-  it("unite, subtract and intersect like sets", () => {
+  it("unite, subtract and intersect like sets", async () => {
     const property = fc.property(lists, lists, (a, b) => {
       const [inA, inB] = [countsIn(a), new Set(countsIn(b))];
       const [common, left] = [inA.filter((count) => inB.has(count)), inA.filter((count) => !inB.has(count))];
@@ -160,6 +160,6 @@ describe("ranges of counts", () => {
       const { plus, minus } = sizeOf(unite(a));
       expect(Number(plus + minus)).toBe(new Set(inA).size);
     });
-    fc.assert(property, RUNS);
+    await fc.assert(property, RUNS);
   });
 });

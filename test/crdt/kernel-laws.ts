@@ -1,6 +1,6 @@
 // Laws of the parts that every type stands on: vectors, sums, clocks, elements.
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { Law } from "../../crdt/contract.test-kit.ts";
 import type { Row } from "../../crdt/index.ts";
 import {

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { rowBytesMax } from "../../crdt/codec.ts";
 import { DotMap } from "../../crdt/dot-map.ts";
@@ -239,10 +239,11 @@ const laws = [
 describe("large rows", () => {
   for (const { claim, check } of laws) it(claim, { timeout: 900_000 }, () => check(RUNS));
 
-  it("a filtered row shares the summaries of its whole blocks, and is independent of later changes", () => {
+  it("a filtered row shares the summaries of its whole blocks, and is independent of later changes", async () => {
+    const [sampled] = await fc.sample(stamp, { numRuns: 1 });
     const at = (seq: number): Cell => {
       const dot = { actor: ACTORS[0] as (typeof ACTORS)[number], seq };
-      return { dot, stamp: fc.sample(stamp, 1)[0] as Cell["stamp"], path: [], content: { kind: "flag" } };
+      return { dot, stamp: sampled as Cell["stamp"], path: [], content: { kind: "flag" } };
     };
     const open = openRow(large([1, 2, 3, 4, 5, 6, 7, 8].map(at)));
     open.cells.set(dotKey(at(9).dot), at(9));

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { lawsOf } from "../../crdt/contract.test-kit.ts";
 import type { Entry, Held, Op, SlotOp } from "../../crdt/index.ts";
@@ -23,7 +23,7 @@ const SHOPS = Math.ceil(RUNS / 10);
 describe("laws of the counter with bounds", () => {
   for (const law of lawsOf(subjects.bounded, lawTools)) it(law.claim, { timeout: 900_000 }, () => law.check(RUNS));
 
-  it("what nodes sell that hear of each other now and then is never more than there was, and can be all of it", () => {
+  it("what nodes sell that hear of each other now and then is never more than there was, and can be all of it", async () => {
     const words = fc.array(fc.nat(0xffffff), { maxLength: 60, size: "max" });
     const isKept = fc.property(words, (drawn) => {
       const shop = new Shop();
@@ -32,10 +32,10 @@ describe("laws of the counter with bounds", () => {
       shop.sellOut();
       expect([shop.stock, shop.shown(0)]).toEqual([0n, 0n]);
     });
-    fc.assert(isKept, { numRuns: SHOPS });
+    await fc.assert(isKept, { numRuns: SHOPS });
   });
 
-  it("sales leave what a node without the counter has decremented, and can take all the rest", () => {
+  it("sales leave what a node without the counter has decremented, and can take all the rest", async () => {
     const words = fc.array(fc.nat(0xffffff), { maxLength: 60, size: "max" });
     const isKept = fc.property(fc.bigInt(1n, 20n), words, (decremented, drawn) => {
       const shop = new Shop(20n, decremented);
@@ -44,7 +44,7 @@ describe("laws of the counter with bounds", () => {
       shop.sellOut();
       expect([shop.stock, shop.shown(0)]).toEqual([0n, 0n]);
     });
-    fc.assert(isKept, { numRuns: SHOPS });
+    await fc.assert(isKept, { numRuns: SHOPS });
   });
 
   it("a node that doesn't receive its transfers gets what it wishes once, however often it asks", () => {

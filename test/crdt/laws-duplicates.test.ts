@@ -1,6 +1,6 @@
 // Laws of requests that several nodes took (crdt/duplicates.ts).
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import type { Entry, Op, PartitionState, Row, Taken } from "../../crdt/index.ts";
 import {
@@ -95,9 +95,9 @@ function run(steps: readonly Step[]): Node[] {
 }
 
 describe("requests that several nodes took", () => {
-  it("come to the same at nodes that have the same entries, whatever came first", { timeout: 900_000 }, () => {
+  it("come to the same at nodes that have the same entries, whatever came first", { timeout: 900_000 }, async () => {
     let [copies, hidden] = [0, 0];
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { minLength: 5, maxLength: 30 }), (steps) => {
         const rows = run(steps).map(({ row }) => row);
         copies += rows[0]?.copies ? 1 : 0;

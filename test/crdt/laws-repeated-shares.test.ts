@@ -1,6 +1,6 @@
 // Laws of counters with bounds whose requests several nodes took (crdt/duplicate-shares.ts).
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import type { Dot, Entry, PartitionState, Row, ShareChange, SlotOp } from "../../crdt/index.ts";
 import {
@@ -232,10 +232,10 @@ describe("a counter with bounds whose requests several nodes took", () => {
   it.each([null, 15n])(
     "is never oversold, shows each request once, and can all be sold (max %s)",
     { timeout: 900_000 },
-    (max) => {
+    async (max) => {
       let repeated = 0;
       const words = fc.array(fc.nat(0xffffff), { minLength: 10, maxLength: 60, size: "max" });
-      fc.assert(
+      await fc.assert(
         fc.property(words, (drawn) => {
           const shop = new Shop(max);
           for (const word of drawn) shop.step(word);
@@ -252,10 +252,10 @@ describe("a counter with bounds whose requests several nodes took", () => {
     },
   );
 
-  it("comes to the same at nodes that have the same entries, also where some deleted it", () => {
+  it("comes to the same at nodes that have the same entries, also where some deleted it", async () => {
     let left = 0;
     const words = fc.array(fc.nat(0xffffff), { minLength: 10, maxLength: 60, size: "max" });
-    fc.assert(
+    await fc.assert(
       fc.property(words, (drawn) => {
         const shop = new Shop(null);
         for (const word of drawn) shop.stepOrDelete(word);
@@ -270,7 +270,7 @@ describe("a counter with bounds whose requests several nodes took", () => {
     expect(left).toBeGreaterThan(SHOPS / 20);
   });
 
-  it("has rows and entries whose damaged bytes are refused, or are the one encoding of something", () => {
+  it("has rows and entries whose damaged bytes are refused, or are the one encoding of something", async () => {
     let refused = 0;
     const isSound = (bytes: Uint8Array, again: (bytes: Uint8Array) => Uint8Array): void => {
       try {
@@ -281,7 +281,7 @@ describe("a counter with bounds whose requests several nodes took", () => {
       }
     };
     const words = fc.array(fc.nat(0xffffff), { minLength: 5, maxLength: 20, size: "max" });
-    fc.assert(
+    await fc.assert(
       fc.property(words, fc.nat(0xffff), fc.integer({ min: 1, max: 255 }), (drawn, at, change) => {
         const shop = new Shop(15n);
         for (const word of drawn) shop.step(word);

@@ -1,7 +1,7 @@
 // Laws of the decisions about a partition: what waits, what may be cut, dropped, copied, healed. Each says a rule of
 // crdt/partition.ts in another way, over a handful of actors and small numbers.
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { Law } from "../../crdt/contract.test-kit.ts";
 import type { Dot, Entry, PartitionState } from "../../crdt/index.ts";
 import {

@@ -97,10 +97,10 @@ export function runSchedule(steps: readonly Step[], options: EnvOptions): { viol
 /** Leaves out steps while the schedule still fails in the same way. */
 export function shrink(steps: readonly Step[], fails: (steps: readonly Step[]) => boolean): readonly Step[] {
   let best = steps;
-  for (let again = true; again; ) {
+  for (let again = true; again;) {
     again = false;
     for (let size = best.length >> 1; size >= 1; size >>= 1)
-      for (let i = 0; i + size <= best.length; ) {
+      for (let i = 0; i + size <= best.length;) {
         const shorter = [...best.slice(0, i), ...best.slice(i + size)];
         if (fails(shorter)) {
           best = shorter;

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import {
   ActorIndex,
@@ -84,12 +84,12 @@ describe("the short form of vectors", () => {
       expect(send(vectorOf(entries), vectorOf(new Map([...entries, ...changes])))).toBeNull();
   });
 
-  it("is exact or refused, whatever the two nodes have; and never refused with the base that the sender knows", () => {
+  it("is exact or refused, whatever the two nodes have; and never refused with the base that the sender knows", async () => {
     // Some runs have the same start, as clones do.
     const actors = Array.from({ length: 48 }, (_, i) => run(OWNERS[i % 4] ?? `former-${i % 8}`, 1_000 + (i >> 3), i));
     const seqs = fc.array(fc.nat(2), { minLength: 48, maxLength: 48 });
     const changes = fc.array(fc.tuple(fc.nat(47), fc.nat(2)), { maxLength: 6 });
-    fc.assert(
+    await fc.assert(
       fc.property(seqs, changes, (own, differences) => {
         const entries = actors.map((actor, i) => [actor, own[i] ?? 0] as const);
         const sent = vectorOf(entries);

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { ActorIndex, VersionVector } from "../../crdt/index.ts";
 import { type ActorId, makeActorId, parseNodeId } from "../../src/core/kernel/ids.ts";
@@ -53,8 +53,8 @@ function agree(a: Pair, b: Pair): void {
 }
 
 describe("version vectors of many actors", () => {
-  it("are what maps are that are copied whole, whatever is shared between them", () => {
-    fc.assert(
+  it("are what maps are that are copied whole, whatever is shared between them", async () => {
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
         const pairs: Pair[] = Array.from({ length: 4 }, () => ({ vector: new VersionVector(), twin: new Map() }));
         const of = (i: number): Pair => pairs[i] as Pair;

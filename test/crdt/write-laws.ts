@@ -1,6 +1,6 @@
 // Laws of a request's plan: what is refused, and what a reset and a removal leave.
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { Law } from "../../crdt/contract.test-kit.ts";
 import type { BackOp, Cell, Content, Op, Row, SlotOp } from "../../crdt/index.ts";
 import { counter, dotKey, planWrite, slotTypeOf, slotTypeOfOp, typesAt } from "../../crdt/index.ts";

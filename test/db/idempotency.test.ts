@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it } from "vitest";
 import { toHex } from "../../src/core/kernel/bytes.ts";
 import type { Context } from "../../src/db/context.ts";
@@ -33,7 +33,7 @@ it("the removal of a field has the mark that earlier releases give it", () => {
   expect(markOf(opsFrom([{ op: "removeField", field: "a" }], 10))).toEqual(markOf([{ path: ["a"], removeAll: true }]));
 });
 
-it("any request is hashed as the JSON that earlier releases hash", () => {
+it("any request is hashed as the JSON that earlier releases hash", async () => {
   const plain = (_: string, value: unknown): unknown => {
     if (typeof value === "bigint") return `${value}n`;
     return value instanceof Uint8Array ? Buffer.from(value).toString("base64url") : value;
@@ -42,7 +42,7 @@ it("any request is hashed as the JSON that earlier releases hash", () => {
   const texts = [fc.string({ maxLength: 400, size: "max" }), fc.string({ unit: "binary" }), fc.constant("\ud800")];
   const others = [bytes.map((each) => Buffer.from(each)), fc.bigInt(), fc.double(), fc.constantFrom(null, undefined)];
   const anything = fc.anything({ values: [bytes, ...texts, ...others], withMap: true, withNullPrototype: true });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(anything, { maxLength: 3 }), (asked) => {
       const hashed = fingerprintOf((text) => text.slice(), asked);
       expect(Buffer.from(hashed).toString()).toBe(JSON.stringify(asked, plain));

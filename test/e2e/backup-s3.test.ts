@@ -5,7 +5,7 @@ import { createRequire } from "node:module";
 import type { AddressInfo } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
 import { utf8 } from "../../src/core/kernel/bytes.ts";
 import { type S3Place, s3PlaceOf, s3Target } from "../../src/runtime/env/real/backup-targets/s3.ts";
@@ -62,7 +62,7 @@ it("requests have the signatures that aws4fetch gives them, whatever their names
     sessionToken: fc.option(fc.string({ unit: fc.constantFrom("a", "B", "+", "/", "="), minLength: 1 })),
   });
   await fc.assert(
-    fc.asyncProperty(requests, async ({ sessionToken, ...request }) => {
+    fc.property(requests, async ({ sessionToken, ...request }) => {
       const by = { region: "eu-west-1", keyId: "AKID", secret: "very/secret+", sessionToken };
       const { target, headers } = signS3(
         { ...request, body: await digestsOf(request.body), host: "s3.example.com" },

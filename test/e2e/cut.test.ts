@@ -56,7 +56,7 @@ describe(`a full cut while both sides write the same ${KEYS} keys of each type, 
 
   async function conflicts(name: string): Promise<Conflict[]> {
     const all: Conflict[] = [];
-    for (let cursor: string | null = null; ; ) {
+    for (let cursor: string | null = null; ;) {
       const query = cursor === null ? "" : `&cursor=${encodeURIComponent(cursor)}`;
       const response = await fetch(`${cluster.node(name).url}/v1/conflicts?limit=500${query}`);
       const page = (await response.json()) as { conflicts: Conflict[]; cursor?: string };

@@ -23,7 +23,7 @@ export interface Operation {
 export function readTrace(file: string): Operation[] {
   const trace = readFileSync(file);
   const operations: Operation[] = [];
-  for (let start = 0; start < trace.length; ) {
+  for (let start = 0; start < trace.length;) {
     const kind = KINDS[trace.readUInt32LE(start)];
     const pathEnd = start + HEAD_BYTES + trace.readUInt32LE(start + 4);
     const end = pathEnd + Number(trace.readBigUInt64LE(start + 24));

@@ -105,7 +105,7 @@ describe("pages torn on one node's disk", () => {
   /** Damage of the structure shows where it is met. */
   async function readThrough({ url }: RealNode): Promise<void> {
     for (const path of ["/v1/kv", "/v1/kv/load?limit=1000", "/v1/kv/torn", "/v1/conflicts?limit=1000"])
-      for (let next: string | null = path; next !== null; ) next = await nextPage(url, path, next);
+      for (let next: string | null = path; next !== null;) next = await nextPage(url, path, next);
   }
 
   /** Null at the end, and when the node gives no answer any more. */

@@ -69,7 +69,7 @@ it(`after kill -9 at ${KILLS} random moments of an import no acknowledged record
   const acknowledged = new Set(writers.flatMap((writer) => [...writer.acknowledged]));
   for (const { url, name } of cluster.nodes) {
     const present = new Set<string>();
-    for (let cursor: string | null = ""; cursor !== null; ) {
+    for (let cursor: string | null = ""; cursor !== null;) {
       const response = await fetch(
         `${url}/v1/kv/places?limit=1000${cursor ? `&cursor=${encodeURIComponent(cursor)}` : ""}`,
       );

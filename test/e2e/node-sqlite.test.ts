@@ -1,4 +1,3 @@
-import { isBuiltin } from "node:module";
 import { describe, vi } from "vitest";
 
 // All that is claimed of SQLite's files, once more with the engine that is taken where sqlite3 has no binary.
@@ -7,7 +6,7 @@ vi.mock("sqlite3", () => {
   throw new Error("no binary for this machine");
 });
 
-describe.skipIf(!isBuiltin("node:sqlite"))("with Node's SQLite (skipped where it has none)", async () => {
+describe("with Node's SQLite", async () => {
   await import("../storage/store.test.ts");
   await import("../storage/store-sqlite.test.ts");
   await import("../storage/store-settling.test.ts");

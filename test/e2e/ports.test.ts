@@ -29,7 +29,7 @@ describe("hostile bytes on the peer and gossip ports", () => {
     const socket = await open(port);
     const parts: Buffer[] = [];
     socket.on("error", () => {}); // a reset is one way of closing
-    socket.on("data", (part) => parts.push(part));
+    socket.on("data", (part: Buffer) => parts.push(part));
     socket.write(bytes);
     await new Promise((resolve) => socket.once("close", resolve));
     return Buffer.concat(parts);

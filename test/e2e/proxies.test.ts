@@ -61,7 +61,7 @@ for (const kind of KINDS)
       );
       const heard = streams.map(async (opening) => {
         const reader = (await opening).body?.pipeThrough(new TextDecoderStream()).getReader();
-        for (let text = ""; ; ) {
+        for (let text = ""; ;) {
           text += (await reader?.read())?.value ?? "";
           if (text.includes("set-policy")) return true;
         }

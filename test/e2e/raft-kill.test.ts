@@ -12,7 +12,7 @@ const NAMES = ["n1", "n2", "n3"];
 const KILLS = 8;
 const WORDS_PER_KILL = 12;
 
-// Node 20 runs no TypeScript: the child is what `npm test` compiled.
+// The child is what `npm test` compiled.
 const CHILD = join(import.meta.dirname, "../../dist/test/e2e/raft-member.child.js");
 
 /** A member in a process of its own. */

@@ -29,7 +29,7 @@ const proxy = createServer((near) => {
     [far, near],
   ] as const)
     from
-      .on("data", (bytes) => {
+      .on("data", (bytes: Buffer) => {
         overheard.push(bytes);
         to.write(bytes);
       })

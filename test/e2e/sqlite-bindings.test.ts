@@ -1,13 +1,12 @@
 import { execFileSync, spawnSync } from "node:child_process";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { isBuiltin } from "node:module";
 import { tmpdir } from "node:os";
 import { delimiter, dirname, join } from "node:path";
 import { afterAll, beforeAll, describe, expect, test, vi } from "vitest";
 import { freePorts, json, MAIN, RealCluster, until } from "./cluster.ts";
 import { type DevCluster, freeBase, startDev } from "./dev-cluster.ts";
 
-// What depends on the Node that runs it. `.ci/run` repeats this file with each version of Node that the README names.
+// A node works with each of the two bindings of SQLite.
 
 const folder = mkdtempSync(join(tmpdir(), "starling-versions-"));
 afterAll(() => {
@@ -79,7 +78,7 @@ function itServes(): void {
 
 describe("with the binary of sqlite3", itServes);
 
-describe.skipIf(!isBuiltin("node:sqlite"))("without that binary (skipped where Node has no SQLite)", () => {
+describe("without that binary", () => {
   beforeAll(withoutBinary);
   itServes();
 

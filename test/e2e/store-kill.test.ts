@@ -11,7 +11,7 @@ import { rngFor, SEED } from "../seed.ts";
 
 const KILLS = 10;
 
-// Node 20 runs no TypeScript: the child is what `npm test` compiled.
+// The child is what `npm test` compiled.
 const CHILD = join(import.meta.dirname, "../../dist/test/e2e/store-writer.child.js");
 
 /** Starts a process that commits until it is killed. */

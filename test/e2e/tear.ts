@@ -72,7 +72,7 @@ function newestSegment(dataDir: string, framesMin: number): { path: string; boun
     const bytes = readFileSync(join(folder, name));
     const secret = Number.parseInt(name.split("-")[1] ?? "", 16);
     const bounds = [0];
-    for (let at = 0; at + COMMIT_HEAD_BYTES <= bytes.length && bytes.readUIntLE(at, SECRET_BYTES) === secret; ) {
+    for (let at = 0; at + COMMIT_HEAD_BYTES <= bytes.length && bytes.readUIntLE(at, SECRET_BYTES) === secret;) {
       at += COMMIT_HEAD_BYTES + bytes.readUInt32LE(at + SECRET_BYTES);
       bounds.push(at);
     }

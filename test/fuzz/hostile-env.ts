@@ -71,7 +71,7 @@ export class HostileEnv {
 
   /** Until nothing more follows from what was done; time stands still. */
   async settle(): Promise<void> {
-    for (let idle = 0; idle < 4; ) {
+    for (let idle = 0; idle < 4;) {
       // Promises that wait for each other: a write's end is a few of them away.
       for (let i = 0; i < 8; i++) await Promise.resolve();
       const calls = this.#soon;

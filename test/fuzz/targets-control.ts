@@ -21,10 +21,11 @@ import { claim, type Target, unlessRefused } from "./target.ts";
 import { canonical, samples } from "./targets-crdt.ts";
 import { mutated, type Tree, toJsonText, treeOf } from "./tree.ts";
 
+const HISTORIES = await samples(history, 30);
 let pool: ReturnType<typeof lived>[] | undefined;
 /** Logs and what they make. */
 function lives(): ReturnType<typeof lived>[] {
-  pool ??= samples(history, 30).map(lived);
+  pool ??= HISTORIES.map(lived);
   return pool;
 }
 

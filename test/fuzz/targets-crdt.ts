@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import {
   decodeEntry,
   decodeRow,
@@ -15,9 +15,14 @@ import { dot, entry, row, vector } from "../crdt/arbitraries.ts";
 import { mutateBytes, pick } from "./mutate.ts";
 import { claim, MILLION_DOTS_MS, type Target, unlessRefused } from "./target.ts";
 
-export function samples<T>(arbitrary: fc.Arbitrary<T>, count: number): T[] {
+export function samples<T>(arbitrary: fc.Arbitrary<T>, count: number): Promise<T[]> {
   return fc.sample(arbitrary, { numRuns: count, seed: 1 });
 }
+
+export const ENTRIES = await samples(entry, 80);
+export const SAMPLED_ROWS = await samples(row, 80);
+export const VECTORS = await samples(vector, 40);
+const DOT_LISTS = await samples(fc.array(dot), 40);
 
 function dotsOf(bytes: Uint8Array): { dots: ReturnType<typeof readDots> } {
   const input = new Reader(bytes);
@@ -63,15 +68,15 @@ const vectorBytes = (one: VersionVector): Uint8Array => one.encode();
 const withDots = (target: Target): Target => ({ ...target, inputMs: MILLION_DOTS_MS });
 
 export const CRDT_TARGETS: readonly Target[] = [
-  withDots(canonical("crdt-entry", () => samples(entry, 80).map(encodeEntry), decodeEntry, encodeEntry)),
-  withDots(canonical("crdt-row", () => samples(row, 80).map(encodeRow), decodeRow, encodeRow, project)),
+  withDots(canonical("crdt-entry", () => ENTRIES.map(encodeEntry), decodeEntry, encodeEntry)),
+  withDots(canonical("crdt-row", () => SAMPLED_ROWS.map(encodeRow), decodeRow, encodeRow, project)),
   withDots(
     canonical(
       "crdt-dots",
-      () => samples(fc.array(dot), 40).map(dotsBytes),
+      () => DOT_LISTS.map(dotsBytes),
       dotsOf,
       (one) => dotsBytes(one.dots),
     ),
   ),
-  canonical("crdt-vector", () => samples(vector, 40).map(vectorBytes), VersionVector.decode, vectorBytes),
+  canonical("crdt-vector", () => VECTORS.map(vectorBytes), VersionVector.decode, vectorBytes),
 ];

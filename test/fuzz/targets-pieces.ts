@@ -16,10 +16,9 @@ import { parseTags } from "../../src/db/tokens/etag.ts";
 import { Tokens } from "../../src/db/tokens/tokens.ts";
 import { parseJson } from "../../src/db/values/json.ts";
 import { recordFrom } from "../../src/db/values/record-line.ts";
-import { row, vector } from "../crdt/arbitraries.ts";
 import { mutateBytes, pick } from "./mutate.ts";
 import { claim, MILLION_DOTS_MS, type Target, unlessRefused } from "./target.ts";
-import { samples } from "./targets-crdt.ts";
+import { SAMPLED_ROWS, VECTORS } from "./targets-crdt.ts";
 import { mutated, toJsonText, treeOf } from "./tree.ts";
 
 const sha256 = (bytes: Uint8Array): Uint8Array => new Uint8Array(createHash("sha256").update(bytes).digest());
@@ -39,9 +38,9 @@ const SCOPES = { context: "b\0k", session: "", cursor: "kv b" };
 const latin1 = (bytes: Uint8Array): string => Buffer.from(bytes).toString("latin1");
 
 function tokenSeeds(): string[] {
-  const vectors = samples(vector, 20);
+  const vectors = VECTORS.slice(0, 20);
   return [
-    ...samples(row, 30).flatMap((one) => tokens.context(KEY, one) ?? []),
+    ...SAMPLED_ROWS.slice(0, 30).flatMap((one) => tokens.context(KEY, one) ?? []),
     ...vectors.flatMap((one, i) => tokens.session([{ partition: i, vector: one }]) ?? []),
     tokens.cursor("kv b", []),
     tokens.cursor("kv b", ["b", "some/key"]),

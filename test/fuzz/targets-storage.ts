@@ -7,10 +7,9 @@ import { CHECKSUM_BYTES, checksum, verifiedBody } from "../../src/storage/checks
 import { decodeRecords, encodeRecords } from "../../src/storage/sqlite/log-codec.ts";
 import { decodeRow, rowFields } from "../../src/storage/sqlite/row-codec.ts";
 import type { LogRecord } from "../../src/storage/store.ts";
-import { entry } from "../crdt/arbitraries.ts";
 import { mutateBytes } from "./mutate.ts";
 import { claim, MILLION_DOTS_MS, type Target, unlessRefused } from "./target.ts";
-import { samples } from "./targets-crdt.ts";
+import { ENTRIES } from "./targets-crdt.ts";
 
 const KEY = Buffer.from("key");
 const ROW = { bucket: "b", slot: 7, conflict: 0 };
@@ -107,7 +106,7 @@ function parseSums(input: Uint8Array): boolean {
 
 let entries: Uint8Array[] | undefined;
 const entryBytes = (): Uint8Array[] => {
-  entries ??= samples(entry, 20).map(encodeEntry);
+  entries ??= ENTRIES.slice(0, 20).map(encodeEntry);
   return entries;
 };
 

@@ -2,7 +2,7 @@ import { execFileSync } from "node:child_process";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it, onTestFinished } from "vitest";
 import { SEED } from "../seed.ts";
 
@@ -22,7 +22,13 @@ it("an empty commit changes neither the test files that the gate runs, nor their
     const settings = ["user.name=test", "user.email=test@example.org", "commit.gpgsign=false"];
     const commit = ["--work-tree", history, "commit", "--quiet", "--no-verify", "--allow-empty", "--message", "Empty"];
     run("git", [...settings.flatMap((setting) => ["-c", setting]), ...commit], date);
-    const tests = run(process.execPath, ["node_modules/vitest/vitest.mjs", "list", "--maxWorkers=1", ...RANDOMIZED]);
+    const tests = run(process.execPath, [
+      "node_modules/vitest/vitest.mjs",
+      "list",
+      "--no-static-parse",
+      "--maxWorkers=1",
+      ...RANDOMIZED,
+    ]);
     return { tests: tests.split("\n").sort(), leftOut: run(process.execPath, ["dist/test/gate/main.js"]).split("\n") };
   };
   run("git", ["init", "--quiet", "--bare"]);
@@ -34,6 +40,6 @@ it("an empty commit changes neither the test files that the gate runs, nor their
   expect(chosenAfterCommitAt("2026-02-01T00:00:00Z")).toEqual(first);
 });
 
-it("fast-check takes its seed from the tests' seed, and not from the clock", () => {
-  expect(fc.sample(fc.nat(), 5)).toEqual(fc.sample(fc.nat(), { numRuns: 5, seed: SEED }));
+it("fast-check takes its seed from the tests' seed, and not from the clock", async () => {
+  expect(await fc.sample(fc.nat(), { numRuns: 5 })).toEqual(await fc.sample(fc.nat(), { numRuns: 5, seed: SEED }));
 });

@@ -66,7 +66,7 @@ it("a new randomized test file is found, also if it gets its cases from a helper
   const files = {
     "test/a.test.ts": 'import { cases } from "./cases.ts";',
     "test/cases.ts": 'import { rngFor } from "./seed.ts";\nexport const cases = rngFor("a");',
-    "test/b.test.ts": 'import fc from "fast-check";',
+    "test/b.test.ts": 'import * as fc from "fast-check";',
     "test/c.test.ts": 'import { IS_FULL_RUN } from "./seed.ts";',
   };
   const found = randomFiles(Object.entries(files).map(([path, text]) => ({ path, text })));

@@ -18,7 +18,7 @@ export interface Order {
 }
 
 /** Who found something and what, or null. */
-export function find({ finder, others, budgetMs }: Order): string | null {
+export async function find({ finder, others, budgetMs }: Order): Promise<string | null> {
   const before = process.cpuUsage();
   const isOver = (): boolean => process.cpuUsage(before).user > 1000 * budgetMs;
   const rest: RulesFinder[] = [
@@ -28,16 +28,16 @@ export function find({ finder, others, budgetMs }: Order): string | null {
   ];
   for (const next of others ? [finder, ...rest] : [finder]) {
     if (isOver()) return null;
-    const by = "laws" in next ? brokenLaw(next.laws) : violated(next, isOver);
+    const by = "laws" in next ? await brokenLaw(next.laws) : violated(next, isOver);
     if (by) return by;
   }
   return null;
 }
 
-function brokenLaw(group: LawGroup): string | null {
+async function brokenLaw(group: LawGroup): Promise<string | null> {
   for (const law of lawsIn(group))
     try {
-      law.check(400, { seed: 1, endOnFailure: true });
+      await law.check(400, { seed: 1, endOnFailure: true });
     } catch {
       return `law: ${law.claim}`; // whatever it threw: the law is broken
     }
@@ -65,4 +65,4 @@ function violated(finder: Extract<RulesFinder, { env: unknown }>, isOver: () => 
   return found && `world: ${found.kind} (schedule ${found.schedule})`;
 }
 
-console.log(JSON.stringify(find(JSON.parse(process.argv[2] ?? "") as Order)));
+console.log(JSON.stringify(await find(JSON.parse(process.argv[2] ?? "") as Order)));

@@ -150,7 +150,7 @@ export const ofTheDriver: readonly Mutant[] = [
     "          void store;\n",
   ]),
   host("driver-gives-up-only-with-room", BY_SEAT, [
-    "for (let isDone = false; !isDone && !this.#hasEnded; ) {",
+    "for (let isDone = false; !isDone && !this.#hasEnded;) {",
     "for (let isDone = false, tries = 0; !isDone && !this.#hasEnded && tries < 1; tries++) {",
   ]),
   host("driver-gives-up-in-the-midst-of-a-write", BY_SEAT, ["      await this.#run?.loop.idle();\n", ""]),

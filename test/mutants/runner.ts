@@ -5,7 +5,6 @@ import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { transformSync } from "rolldown/utils";
-import { groupBy } from "../../src/core/kernel/group-by.ts";
 import type { Order } from "./finders.ts";
 import type { Finder, Mutant, SimFinder } from "./mutant.ts";
 import { runNode } from "./node-process.ts";
@@ -56,11 +55,11 @@ export function controlsOf(mutants: readonly Mutant[]): Finder[] {
   return [
     { laws: "partition" },
     { raft: "stories" },
-    ...[...groupBy(tests, (finder) => finder.tests)].map(([file, group]) => ({
+    ...[...Map.groupBy(tests, (finder) => finder.tests)].map(([file, group]) => ({
       tests: file,
       named: new RegExp([...new Set(group.map(patternOf))].join("|")),
     })),
-    ...[...groupBy(sims, ({ sim, homes, moves }) => JSON.stringify([sim, homes, moves])).values()].map((group) => ({
+    ...[...Map.groupBy(sims, ({ sim, homes, moves }) => JSON.stringify([sim, homes, moves])).values()].map((group) => ({
       ...(group[0] as SimFinder),
       seeds: [...new Set(group.flatMap(({ seeds = [] }) => seeds))],
     })),

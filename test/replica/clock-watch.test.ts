@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { parseNodeId } from "../../src/core/kernel/ids.ts";
 import type { ClockReading } from "../../src/replica/write/clock-skew.ts";
@@ -130,10 +130,10 @@ function median(values: readonly number[]): number {
 }
 
 describe("whatever the links' delays, the clocks' drift and what happens to our clock", () => {
-  it("our true distance from the median lies within the bounds, and only the guilty are accused", () => {
+  it("our true distance from the median lies within the bounds, and only the guilty are accused", async () => {
     const clock = fc.record({ driftPpm: ppm, aheadMs: offset });
     const jump = fc.record({ kind: fc.constantFrom("none", "set", "slept"), beforeExchange: fc.nat(12), byMs: offset });
-    fc.assert(
+    await fc.assert(
       fc.property(
         clock,
         fc.array(clock, { minLength: 4, maxLength: 4 }),

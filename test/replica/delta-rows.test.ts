@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it, vi } from "vitest";
 import { DotMap } from "../../crdt/dot-map.ts";
 import type { Cell, Row } from "../../crdt/index.ts";
@@ -155,7 +155,7 @@ describe("rows that are late", () => {
 
   it("are read as they were committed, in every way and whatever happened to the store", async () => {
     let late = 0;
-    const property = fc.asyncProperty(steps, async (list) => {
+    const property = fc.property(steps, async (list) => {
       const subject = new Subject();
       for (const step of list) {
         await subject.do(step);

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { LruMap } from "../../src/core/kernel/lru-map.ts";
 
@@ -25,12 +25,12 @@ function run(list: readonly Step[], budget: number, check: (held: Map<number, nu
 }
 
 describe("a map with a budget", () => {
-  test("never holds more than its budget, and finds exactly what it holds", () => {
-    fc.assert(fc.property(steps, fc.integer({ min: 4, max: 60 }), (list, budget) => run(list, budget, () => {})));
+  test("never holds more than its budget, and finds exactly what it holds", async () => {
+    await fc.assert(fc.property(steps, fc.integer({ min: 4, max: 60 }), (list, budget) => run(list, budget, () => {})));
   });
 
-  test("forgets only what was used before three quarters of the others", () => {
-    fc.assert(
+  test("forgets only what was used before three quarters of the others", async () => {
+    await fc.assert(
       fc.property(steps, (list) => {
         const equal = list.map((step) => ({ ...step, weight: 1 }));
         run(equal, 20, (held, gone) => {
@@ -44,8 +44,8 @@ describe("a map with a budget", () => {
     );
   });
 
-  test("evictUnused keeps exactly the values that were read or set since its last call", () => {
-    fc.assert(
+  test("evictUnused keeps exactly the values that were read or set since its last call", async () => {
+    await fc.assert(
       fc.property(fc.array(steps, { maxLength: 4 }), (periods) => {
         const map = new LruMap<number, number>(1_000);
         for (const period of periods) {

@@ -138,7 +138,7 @@ export class Customers {
         .some((row) => (firstEndOf(row) ?? Number.POSITIVE_INFINITY) < nowMs + SOON_MS);
     };
     const { kernel } = this.#cluster;
-    for (const untilMs = kernel.nowMs + QUIET_MS; names.some(hasEnded) && kernel.nowMs < untilMs; )
+    for (const untilMs = kernel.nowMs + QUIET_MS; names.some(hasEnded) && kernel.nowMs < untilMs;)
       await kernel.sleep(200);
   }
 

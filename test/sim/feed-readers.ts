@@ -114,7 +114,7 @@ class FeedReader {
     const reader = body?.getReader();
     if (!reader) return;
     const decoder = new TextDecoder();
-    for (let text = ""; ; ) {
+    for (let text = ""; ;) {
       const next = await Promise.race([reader.read().catch(() => null), over]);
       if (next === null || next.done) break;
       const lines = (text + decoder.decode(next.value, { stream: true })).split("\n");

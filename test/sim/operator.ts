@@ -108,7 +108,7 @@ export class Operator {
     await this.#working;
     const hasFinished = (): boolean =>
       Boolean(this.#reshards ? this.#watch.state?.sharding?.retired : this.#watch.finished);
-    for (const untilMs = kernel.nowMs + withinMs; this.#isBusy || !hasFinished(); ) {
+    for (const untilMs = kernel.nowMs + withinMs; this.#isBusy || !hasFinished();) {
       if (kernel.nowMs >= untilMs) {
         const shown = await this.#cluster.getJson(names[0] ?? "", this.#reshards ? "/cluster/homes" : "/cluster/moves");
         throw new Error(`a move doesn't end: ${JSON.stringify([newestState(this.#cluster).moves.get(BUCKET), shown])}`);

@@ -85,7 +85,7 @@ export class Persons implements Customer {
   async #changeRules(untilMs: number): Promise<void> {
     const { cluster, rng } = this.#asker;
     const { kernel } = cluster;
-    for (const spanMs = untilMs - kernel.nowMs; kernel.nowMs + spanMs / 4 < untilMs; ) {
+    for (const spanMs = untilMs - kernel.nowMs; kernel.nowMs + spanMs / 4 < untilMs;) {
       await kernel.sleep(1 + (rng.unit() * spanMs) / 4);
       await this.#setRules();
     }
@@ -234,7 +234,7 @@ export class Persons implements Customer {
     const reader = response?.body?.getReader();
     const over = cluster.kernel.sleep(ms).then(() => null);
     const isTaken = rules !== null && response?.status === 200;
-    for (let text = ""; isTaken && reader; ) {
+    for (let text = ""; isTaken && reader;) {
       const next = await Promise.race([reader.read().catch(() => null), over]);
       if (next === null || next.done) break;
       const lines = (text + Buffer.from(next.value).toString()).split("\n");

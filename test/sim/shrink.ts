@@ -145,7 +145,7 @@ class Search<T extends Outcome> {
 
   async #dropChunks(size: number): Promise<boolean> {
     let hasDropped = false;
-    for (let from = 0; from < this.#now.faults.length; ) {
+    for (let from = 0; from < this.#now.faults.length;) {
       const { faults } = this.#now;
       const rest = [...faults.slice(0, from), ...faults.slice(from + size)];
       // When it worked, what came after the chunk is at its place now.

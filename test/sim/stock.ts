@@ -140,7 +140,7 @@ class Sale extends ReplicaCluster {
 
   /** Until it was refused twice: what others hold may still have been under way. */
   async #sellOut(name: Name): Promise<void> {
-    for (let refusals = 0; refusals < 2; ) if ((await this.#change(name, -1)) === "refused") refusals += 1;
+    for (let refusals = 0; refusals < 2;) if ((await this.#change(name, -1)) === "refused") refusals += 1;
   }
 
   async #change(name: Name, by: number): Promise<Answer> {

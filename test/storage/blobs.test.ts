@@ -5,7 +5,7 @@ import { afterAll, describe, expect, it } from "vitest";
 import type { BlobStore } from "../../src/storage/blobs/blob-store.ts";
 import { BlobImage, memoryBlobs } from "../../src/storage/blobs/memory.ts";
 
-// Node 20 can't start a worker from TypeScript.
+// This module starts a worker from a compiled file.
 const COMPILED = new URL("../../dist/src/runtime/env/real/blob-files.js", import.meta.url).href;
 const { blobFiles }: typeof import("../../src/runtime/env/real/blob-files.ts") = await import(COMPILED);
 

@@ -1,14 +1,14 @@
 import { crc32 } from "node:zlib";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { checksum } from "../../src/storage/checksum.ts";
 
-test("a checksum is CRC-32 of numbers and lengths, texts and bytes, however large they are", () => {
+test("a checksum is CRC-32 of numbers and lengths, texts and bytes, however large they are", async () => {
   const text = fc.oneof(fc.constant("bucket"), fc.string({ unit: "grapheme", maxLength: 40 }));
   const bytes = fc
     .tuple(fc.constantFrom(0, 1, 100, 1_500, 1_900, 2_048, 5_000), fc.nat(255))
     .map(([length, byte]) => new Uint8Array(length).fill(byte));
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.array(fc.oneof(fc.double(), text), { maxLength: 8 }),
       fc.array(bytes, { maxLength: 3 }),

@@ -11,6 +11,6 @@ it.each([
 ])("inodes %s", async (_, reported, inodes) => {
   const folder = mkdtempSync(join(tmpdir(), "starling-inodes-"));
   onTestFinished(() => rmSync(folder, { recursive: true }));
-  const stats = { type: 0, bsize: 4_096, blocks: 100, bfree: 50, bavail: 50, ...reported };
+  const stats = { frsize: 4_096, blocks: 100, bfree: 50, bavail: 50, ...reported };
   expect((await new DiskSpace(folder, false, async () => stats).measure()).inodes).toEqual(inodes);
 });

@@ -129,14 +129,10 @@ it.each([
     "package.json": '{ "devDependencies": {} }',
     "package-lock.json": '{ "packages": { "": { "devDependencies": {} } } }',
     "node_modules/sqlite3/index.js": loading,
-    // Node 20 goes on to compile, and gets no source from this npm.
-    "npm.js": "process.exit(1)",
   };
   for (const [name, text] of Object.entries(files)) fs.writeFileSync(join(folder, name), text);
   fs.writeFileSync(binary, "");
-  spawnSync(process.execPath, [join(folder, "bin/setup.mjs")], {
-    env: { ...process.env, npm_execpath: join(folder, "npm.js") },
-  });
+  spawnSync(process.execPath, [join(folder, "bin/setup.mjs")]);
   expect(fs.existsSync(binary)).toBe(isKept);
 });
 

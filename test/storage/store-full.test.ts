@@ -50,14 +50,11 @@ describe("the room on a disk", () => {
   const BLOCK_BYTES = 4_096;
   /** A folder that Docker Desktop shares: 460 GiB in blocks of 4 KiB, which it likes to transfer 256 at a time. */
   const [blocks, bavail] = [(460 * GIB) / BLOCK_BYTES, GIB / BLOCK_BYTES];
-  const shared = { type: 0x65735546, bsize: MIB, blocks, bfree: bavail, bavail };
-  const ext4 = { ...shared, type: 0xef53, bsize: BLOCK_BYTES };
+  const shared = { bsize: MIB, frsize: BLOCK_BYTES, blocks, bfree: bavail, bavail };
 
   it.each([
-    ["as Node says since 24.16", { ...shared, frsize: BLOCK_BYTES }],
-    ["as the system's stat says, where Node doesn't", shared],
-    ["as Node says where it is what the file system transfers", ext4],
-    ["without those that are reserved for root, as df does", { ...ext4, blocks: 2 * blocks, bfree: blocks + bavail }],
+    ["not in those that it transfers", shared],
+    ["without those that are reserved for root, as df does", { ...shared, blocks: 2 * blocks, bfree: blocks + bavail }],
   ])("is counted in the file system's own blocks: %s", async (_, found) => {
     const dataDir = mkdtempSync(join(tmpdir(), "starling-blocks-"));
     const store = await openSqliteStore({ dataDir, nowMs: () => 0, statFileSystem: async () => found });

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { hashOfKey } from "../../src/storage/sqlite/key-hash.ts";
 import { encodeCommit } from "../../src/storage/sqlite/write-behind/commit-codec.ts";
@@ -19,9 +19,9 @@ function flushed(memtable: Memtable) {
 }
 
 describe("a memtable", () => {
-  it("finds the newest row of each key, and flushes each key once", () => {
+  it("finds the newest row of each key, and flushes each key once", async () => {
     const key = fc.string({ unit: fc.constantFrom("a", "b", "\0", "é", "😀"), maxLength: 40 });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(key, { maxLength: 400, size: "max" }), key, (keys, other) => {
         const memtable = memtableOf(keys);
         const slotOf = (name: string) =>

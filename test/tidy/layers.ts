@@ -122,7 +122,7 @@ export function wrongImports(files: readonly Source[]): string[] {
 export function inCycles(files: readonly Source[]): string[] {
   const left = new Map(files.map((file) => [file.path, new Set(importsOf(file).map(({ target }) => target))]));
   // A file that none imports, or that imports none, is in no cycle.
-  for (let size = -1; size !== left.size; ) {
+  for (let size = -1; size !== left.size;) {
     size = left.size;
     const imported = new Set([...left.values()].flatMap((targets) => [...targets]));
     for (const [path, targets] of left)

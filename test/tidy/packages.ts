@@ -7,13 +7,12 @@ export interface Package {
   readonly where: readonly string[];
 }
 
-// The last versions of commander, undici and vitest need Node 22: ours are one behind.
-// SWIM and Raft are ours: npm's `swim` doesn't build on Node 20, and no Raft there has pre-vote, learners and snapshots.
+// SWIM and Raft are ours: npm's `swim` didn't build when we tried it, and no Raft there has pre-vote, learners and snapshots.
 export const PACKAGES: Readonly<Record<string, Package>> = {
   // ---- run time
   "@automerge/automerge": { why: "Merges its clients' documents", where: ["src/replica/documents", "test"] },
   "@aws-sdk/credential-provider-node": {
-    why: "Fetches and renews the keys of AWS' roles for backups. Pinned: later ones need Node 22",
+    why: "Fetches and renews the keys of AWS' roles for backups",
     where: ["src/runtime/env/real/backup-targets/aws-roles.ts"],
   },
   "@hono/node-server": {
@@ -61,7 +60,7 @@ export const PACKAGES: Readonly<Record<string, Package>> = {
     where: [],
   },
   jiti: {
-    why: "Loads starling.config.ts and its imports on Node 20, which can't strip types; no dependencies",
+    why: "Loads starling.config.ts and its imports, also those without a file extension, which Node can't; no dependencies",
     insteadOf: "tsx, esbuild (native), sucrase (14 packages, and module hooks of our own)",
     where: ["src/cli/apply/module.worker.ts"],
   },
@@ -84,7 +83,7 @@ export const PACKAGES: Readonly<Record<string, Package>> = {
   },
   "lossless-json": {
     why: "JSON on the command line with all digits, and members that stand twice",
-    insteadOf: "JSON.rawJSON (not in Node 20)",
+    insteadOf: "JSON.parse (doesn't report such members)",
     where: [
       "src/cli",
       "src/api/http/cluster/text-syntax.ts",
@@ -135,7 +134,7 @@ export const PACKAGES: Readonly<Record<string, Package>> = {
   },
   "smol-toml": { why: "TOML 1.0, errors with line and column", where: ["src/runtime/config/resolve.ts"] },
   sqlite3: {
-    why: "SQLite off the event loop; where its binary doesn't load, Node's own serves (22.13 and up). Pinned: archived upstream",
+    why: "SQLite off the event loop; where its binary doesn't load, Node's own serves. Pinned: archived upstream",
     insteadOf: "better-sqlite3 (blocks the loop)",
     where: [
       "src/storage",
@@ -225,13 +224,13 @@ export const PACKAGES: Readonly<Record<string, Package>> = {
   "@codemirror/view": { why: "The editor itself", where: ["examples"] },
   "@hocuspocus/provider": { why: "The real client tries the gateway", where: ["test/e2e", "bench"] },
   "@types/cli-progress": { why: "Types", where: [] },
-  "@types/node": { why: "Types of Node 20", where: [] },
+  "@types/node": { why: "Types of Node", where: [] },
   "@types/pg": { why: "Types of pg", where: [] },
   "@types/react": { why: "Types", where: [] },
   "@types/react-dom": { why: "Types", where: [] },
   "@types/ws": { why: "Types", where: [] },
   "@aws-sdk/client-s3": {
-    why: "A real client of the object store. Pinned: later ones need Node 22",
+    why: "A real client of the object store",
     where: ["test/api/gateway/retries.test.ts", "test/e2e/s3-programs.ts", "test/e2e/s3.test.ts"],
   },
   "@aws-sdk/lib-storage": { why: "That client's uploads in parts", where: ["test/e2e/s3-programs.ts"] },
@@ -276,18 +275,18 @@ export const PACKAGES: Readonly<Record<string, Package>> = {
     where: ["test/e2e/backup-s3.test.ts", "test/e2e/fire-drill.test.ts"],
   },
   "string-width": {
-    why: "The width of wide characters in tables; cli-progress brings this version anyway",
+    why: "The width of wide characters in tables",
     insteadOf: "cli-table3 (quadratic time)",
     where: ["src/cli/output/output.ts"],
   },
   typescript: {
     why: "Types, and the arrows between pure projects",
-    insteadOf: "Types stripped by Node (not in Node 20)",
+    insteadOf: "Types stripped by Node (no checks)",
     where: [],
   },
   vitest: {
     why: "Tests from TypeScript sources",
-    insteadOf: "node:test (no TypeScript on Node 20)",
+    insteadOf: "node:test (no projects)",
     where: ["test", "vitest.config.ts", "test kits"],
   },
   "y-codemirror.next": { why: "Ties CodeMirror to Yjs", where: ["examples"] },

@@ -145,7 +145,7 @@ export class CatalogSync {
     let chars = 0;
     while (texts.length < listed.length) {
       await this.#pace.run(() => {
-        for (const endChars = chars + PIECE_CHARS; texts.length < listed.length && chars < endChars; ) {
+        for (const endChars = chars + PIECE_CHARS; texts.length < listed.length && chars < endChars;) {
           const text = JSON.stringify(listed[texts.length]);
           texts.push(text);
           chars += text.length;

@@ -1,5 +1,4 @@
 import { compareText } from "../../core/kernel/bytes.ts";
-import { groupBy } from "../../core/kernel/group-by.ts";
 import type { InstanceHealth } from "./catalog.ts";
 import { type Check, type Instance, statusOf } from "./instance.ts";
 import type { NodeInfo, NodeList } from "./node-list.ts";
@@ -80,7 +79,7 @@ function nodeWith(request: ListRequest, servicesOf: (owned: readonly Instance[])
 
 /** Lists the tags of each service. The items are instances, because one service can have too many tags for a turn of the event loop. */
 function tagsByService({ all }: ListRequest): Listing {
-  const instances = [...groupBy(instancesIn(all), ({ name }) => name).values()].flat();
+  const instances = [...Map.groupBy(instancesIn(all), ({ name }) => name).values()].flat();
   /** By position: the tags that no earlier instance of the service has, and whether any tag precedes them. */
   const added: { readonly tags: readonly string[]; readonly follows: boolean }[] = [];
   const seen = new Set<string>();

@@ -19,7 +19,7 @@ export function afterChecks(
       let isOpen = true;
       const drain = async (first: Promise<void>): Promise<void> => {
         await first;
-        for (let message = waiting[0]; message && isOpen; ) {
+        for (let message = waiting[0]; message && isOpen;) {
           onMessage(message);
           waiting.shift();
           waitingBytes -= MESSAGE_BYTES + message.length;

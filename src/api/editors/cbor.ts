@@ -29,7 +29,7 @@ export function decodeCbor(message: Uint8Array): unknown {
 
 /** Walks over the heads of all values (RFC 8949, section 3). Nesting needs no attention: a container's items follow its head. */
 function checkValues(message: Uint8Array): void {
-  for (let at = 0, values = 0; at < message.length; ) {
+  for (let at = 0, values = 0; at < message.length;) {
     if (++values > VALUES_MAX) throw new InputError("bad-message", `a message has at most ${VALUES_MAX} values`);
     const head = message[at++] ?? 0;
     const [major, info] = [head >> 5, head & 31];

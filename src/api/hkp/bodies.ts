@@ -37,7 +37,7 @@ async function readBodyThrottled(call: HttpRequest, limit: BodyLimit, throttle: 
   const stream = !call.body && length > TURN_BYTES && length <= limit.bytes && call.source?.body;
   if (!stream) return readBody(call, limit);
   const [body, reader] = [new Uint8Array(length), stream.getReader()];
-  for (let at = 0; ; ) {
+  for (let at = 0; ;) {
     const { done, value } = await arrived(reader.read());
     if (done) return body.subarray(0, at);
     if (at + value.length > length) {

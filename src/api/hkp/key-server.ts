@@ -91,7 +91,7 @@ export class KeyServer implements Gateway {
 
   /** Erases all forgotten certificates. A node may have stopped between flagging a certificate and deleting it. */
   async #eraseAll(): Promise<void> {
-    for (let after: string | null | undefined; after !== null; ) {
+    for (let after: string | null | undefined; after !== null;) {
       const { keys, next }: KeyPage = await this.#parts.db.rows.keys(BUCKET.forgotten, "", after);
       for (const key of keys) {
         if (!this.#isOpen) return;

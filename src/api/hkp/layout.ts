@@ -1,6 +1,5 @@
 import type { Row } from "../../../crdt/index.ts";
 import { equalBytes, utf8 } from "../../core/kernel/bytes.ts";
-import { groupBy } from "../../core/kernel/group-by.ts";
 import { type PlainOp, type Stored, storedIn } from "../../db/api.ts";
 import { addTo, type Certificate, PRIMARY } from "./certificate.ts";
 import { type Hashing, readKey } from "./keys.ts";
@@ -38,7 +37,7 @@ function packetIn(hashing: Hashing, { path, bytes }: Stored): Packet | null {
 /** Reads a certificate from its row. The primary key may be missing, if a delete and an upload were concurrent. */
 export function* certificateIn(hashing: Hashing, row: Row): Steps<Certificate> {
   const certificate: Certificate = new Map();
-  for (const [name = "", values] of groupBy(storedIn(row), ({ path }) => path[0])) {
+  for (const [name = "", values] of Map.groupBy(storedIn(row), ({ path }) => path[0])) {
     const packets: { readonly field: string; readonly packet: Packet }[] = [];
     for (const value of values) {
       yield value.bytes.length;
@@ -56,7 +55,7 @@ export function* certificateIn(hashing: Hashing, row: Row): Steps<Certificate> {
 /** The operations that leave a row with exactly one form of each packet of a certificate, which also resolves concurrent forms. Each packet
  *  follows its signatures, and the primary key is last, so neither a new part nor a new certificate is visible before it is complete. */
 export function* opsToStore(row: Row, certificate: Certificate): Steps<PlainOp[]> {
-  const stored = groupBy(storedIn(row), ({ path }) => path.join("/"));
+  const stored = Map.groupBy(storedIn(row), ({ path }) => path.join("/"));
   const assign = (path: readonly string[], packet: Packet): PlainOp[] => {
     const bytes = encodePacket(packet);
     const [only, other] = stored.get(path.join("/")) ?? [];

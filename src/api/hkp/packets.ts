@@ -17,7 +17,7 @@ export function malformed(why: string): InputError {
 
 /** Throws InputError when it reaches bytes that are not a packet. */
 export function* packetsOf(bytes: Uint8Array): Generator<Packet> {
-  for (const cursor = new BinaryCursor(bytes, "an OpenPGP packet"); cursor.left > 0; ) {
+  for (const cursor = new BinaryCursor(bytes, "an OpenPGP packet"); cursor.left > 0;) {
     const head = cursor.uint(1);
     if ((head & 0x80) === 0) throw malformed(`there is no OpenPGP packet at byte ${cursor.at - 1}`);
     const isLegacy = (head & 0x40) === 0;

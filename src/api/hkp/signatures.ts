@@ -97,7 +97,7 @@ const KNOWN_FIELDS: ReadonlySet<number> = new Set(Object.values(FIELD));
 /** An area may have as many fields as bytes, so only the last field of each known type is built. */
 function fieldsOf(area: Uint8Array): ReadonlyMap<number, Uint8Array> {
   const ranges = new Map<number, readonly [start: number, end: number]>();
-  for (const cursor = new BinaryCursor(area, "a field of a signature"); cursor.left > 0; ) {
+  for (const cursor = new BinaryCursor(area, "a field of a signature"); cursor.left > 0;) {
     const length = lengthAt(cursor);
     if (length > cursor.left) throw new InputError("cut-off", "a field of a signature is cut off");
     const type = (area[cursor.at] ?? 0) & 0x7f;

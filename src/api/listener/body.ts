@@ -72,7 +72,7 @@ export async function readBody(
 
 async function* chunksOf(body: ReadableStream<Uint8Array>, limit: BodyLimit): AsyncGenerator<Uint8Array, undefined> {
   const reader = body.getReader();
-  for (let total = 0; ; ) {
+  for (let total = 0; ;) {
     const { done, value } = await arrived(reader.read());
     if (done) return;
     total += value.length;

@@ -1,4 +1,3 @@
-import { groupBy } from "../../core/kernel/group-by.ts";
 import type { GrayReason, PeerSync } from "../../replica/api.ts";
 import { backgroundWaits } from "../health/background-work.ts";
 import type { Value } from "./metric.ts";
@@ -212,7 +211,7 @@ export const NODE_METRICS: Metrics = {
   starling_region_staleness_seconds: gauge(
     "Outside homes, this node provably has every older write of this region's other nodes; Inf without a proof.",
     ({ status }) =>
-      [...groupBy(status.peers, ({ region }) => region)].map(([region, peers]) => ({
+      [...Map.groupBy(status.peers, ({ region }) => region)].map(([region, peers]) => ({
         labels: { writer_region: region },
         value: Math.max(...peers.map(({ stalenessMs }) => stalenessMs ?? Number.POSITIVE_INFINITY)) / 1_000,
       })),

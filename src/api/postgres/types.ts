@@ -201,7 +201,7 @@ function itemsIn(bytes: Buffer, decoded: Decoded): SqlValue[] {
   if (dimensions === 0) return [];
   if (dimensions !== 1) throw bad("a parameter can't be a list of lists");
   const items: SqlValue[] = [];
-  for (let at = 20; at + 4 <= bytes.length; ) {
+  for (let at = 20; at + 4 <= bytes.length;) {
     const length = bytes.readInt32BE(at);
     at += 4;
     items.push(length < 0 ? null : decodeBinary(bytes.subarray(at, at + length), oid, decoded));

@@ -145,7 +145,7 @@ export class RedisConnection implements Connection {
     this.#isBusy = true;
     this.#turnEndMs = this.#parts.env.clock.monotonicMs() + TURN_MS;
     try {
-      for (let words = this.#next(); words; ) {
+      for (let words = this.#next(); words;) {
         const checking = this.#client.check();
         if (checking) await checking;
         const taking = this.#session.take(words);

@@ -108,7 +108,7 @@ export class ObjectStore implements Gateway {
       return createBucket({ payload, isVisitor, ...this.#services, ...request });
     const found = await (isVisitor ? buckets.peek(bucket) : buckets.find(bucket));
     if (!found) throw denied(request, verb);
-    // Node 20 spreads several objects into one in 12 µs, and assigns them in 0.2.
+    // Spreading several objects into one is slower.
     const exchange: RequestContext = Object.assign({ found, payload, isVisitor }, this.#services, request);
     if (isVisitor) mustBeOpen(exchange, nameOfCall(request));
     return handlerOf(request)(exchange);

@@ -85,7 +85,7 @@ function damageText(damage: string): string {
 async function waitForRunningBackup({ out, client }: Context): Promise<void> {
   const { run: earlier } = await client.get("/v1/backup");
   if (earlier?.state === "running") out.note("waiting for an earlier backup to finish");
-  for (let run = earlier; run?.state === "running" && run.id === earlier?.id; ) {
+  for (let run = earlier; run?.state === "running" && run.id === earlier?.id;) {
     await sleep(POLL_MS);
     ({ run } = await client.get("/v1/backup"));
   }

@@ -175,7 +175,7 @@ export async function waitUntilGone(
   timeoutMs: number,
 ): Promise<Operation> {
   const endMs = performance.now() + timeoutMs;
-  for (let operation = started; ; ) {
+  for (let operation = started; ;) {
     if (operation.state === "done") return operation;
     if (operation.state === "failed")
       throw new CliError(EXIT.failed, operation.problems?.join("; ") ?? `${node} could not hand over its data`);

@@ -150,7 +150,7 @@ async function applyRule(
   query.set("limit", "500");
   if (dryRun) query.set("dryRun", "true");
   const body = { take: ruleOf(take), ...(reason !== undefined && { reason }) };
-  for (let cursor: string | undefined = ""; cursor !== undefined; ) {
+  for (let cursor: string | undefined = ""; cursor !== undefined;) {
     if (cursor !== "") query.set("cursor", cursor);
     try {
       const page: BulkResponse = await client.json("POST", `/v1/conflicts/resolve?${query}`, body);

@@ -88,7 +88,7 @@ export function learnAuthority(url: string, fingerprint: string): Promise<string
   });
 }
 
-/** Does the same as `fetch`, which on Node 20 has no way to name trusted authorities.
+/** Does the same as `fetch`, which has no way to name trusted authorities for one request.
  *  @param ca the authority of this node only; the certificate may then have any host name */
 export function send(url: string, nodeRequest: NodeRequest, ca?: string, hopsLeft = HOPS_MAX): Promise<Response> {
   if (!url.startsWith("https:") || (ca ?? certificates.ca ?? certificates.cert) === undefined) {

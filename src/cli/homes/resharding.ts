@@ -22,7 +22,7 @@ export function reshardingText({ home, shards, resharding }: HomeView): string |
 export async function untilResharded({ out, client }: Context, begun: HomeView): Promise<HomeView> {
   const revertCommand = `starling home set ${begun.home} --shards ${begun.resharding?.fromShards}`;
   out.note(`the resharding continues if this command exits; \`${revertCommand}\` reverts it`);
-  for (let view = begun, printed = ""; ; ) {
+  for (let view = begun, printed = ""; ;) {
     const text = reshardingText(view);
     if (text === null) return view;
     const what = text.replaceAll(/\d+ ms/g, "");

@@ -6,25 +6,10 @@ import { preview } from "../output/output.ts";
 /** Converts the bytes of a file to UTF-8. */
 export async function* utf8Of(source: AsyncIterable<Uint8Array>, encoding: string | null): AsyncGenerator<Uint8Array> {
   const transcoder = new TextTranscoder();
-  const decode = encoding === null ? null : decoderOf(encoding);
-  for await (const piece of source) yield decode ? Buffer.from(decode(piece, true)) : transcoder.take(piece);
-  yield decode ? Buffer.from(decode(new Uint8Array(), false)) : transcoder.end();
-}
-
-const WINDOWS_1252 = "windows-1252";
-/** The characters that windows-1252 has instead of Latin-1's control characters. Some versions of Node.js confuse these encodings. */
-const FROM_0X80 = "€\u0081‚ƒ„…†‡ˆ‰Š‹Œ\u008dŽ\u008f\u0090‘’“”•–—˜™š›œ\u009džŸ";
-
-function decoderOf(encoding: string): (bytes: Uint8Array, isMore: boolean) => string {
-  const decoder = textDecoder(encoding);
-  if (decoder.encoding !== WINDOWS_1252) return (bytes, isMore) => decoder.decode(bytes, { stream: isMore });
-  return windowsText;
-}
-
-export function windowsText(bytes: Uint8Array): string {
-  return Buffer.from(bytes)
-    .toString("latin1")
-    .replace(/[\u0080-\u009f]/g, (char) => FROM_0X80[char.charCodeAt(0) - 0x80] ?? char);
+  const decoder = encoding === null ? null : textDecoder(encoding);
+  for await (const piece of source)
+    yield decoder ? Buffer.from(decoder.decode(piece, { stream: true })) : transcoder.take(piece);
+  yield decoder ? Buffer.from(decoder.decode()) : transcoder.end();
 }
 
 function textDecoder(encoding: string) {

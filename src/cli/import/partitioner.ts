@@ -84,7 +84,7 @@ function closed({ lines, ...rest }: OpenPiece): Piece {
 /** Splits bytes into lines, each with its newline. */
 export function splitLines(bytes: Uint8Array): Uint8Array[] {
   const lines: Uint8Array[] = [];
-  for (let from = 0; from < bytes.length; ) {
+  for (let from = 0; from < bytes.length;) {
     const end = bytes.indexOf(NEWLINE, from) + 1 || bytes.length;
     lines.push(bytes.subarray(from, end));
     from = end;

@@ -129,7 +129,7 @@ export async function reopened<T>(
 }
 
 async function* contentOf(file: FileHandle): AsyncGenerator<Uint8Array> {
-  for (let position = 0; ; ) {
+  for (let position = 0; ;) {
     const { bytesRead, buffer } = await file.read(Buffer.allocUnsafe(HEAD_BYTES), 0, HEAD_BYTES, position);
     if (bytesRead === 0) return;
     position += bytesRead;

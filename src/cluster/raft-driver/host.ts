@@ -197,7 +197,7 @@ export class RaftHost<Result> {
     this.#setState("damaged", damagedReason(message));
     env.log.error("raft.damaged", { reason: message });
     this.#inBackground(async () => {
-      for (let isDone = false; !isDone && !this.#hasEnded; ) {
+      for (let isDone = false; !isDone && !this.#hasEnded;) {
         try {
           await store.giveUp(message);
           isDone = true;

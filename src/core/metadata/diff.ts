@@ -1,4 +1,3 @@
-import { groupBy } from "../kernel/group-by.ts";
 import type { Json } from "./codec.ts";
 import type { Tree } from "./view.ts";
 
@@ -44,7 +43,7 @@ export function replay(view: Tree, changes: readonly Change[]): Tree {
 /** The view with only the rows that the paths lead into. A path names a table, then a row. */
 export function narrowedTo(view: Tree, paths: readonly (readonly string[])[]): Tree {
   const narrowed: Record<string, Json> = Object.assign(Object.create(null), view);
-  for (const [name = "", ofTable] of groupBy(paths, ([table]) => table)) {
+  for (const [name = "", ofTable] of Map.groupBy(paths, ([table]) => table)) {
     const table = narrowed[name];
     if (!isTree(table) || ofTable.some(({ length }) => length < 2)) continue;
     const rows: Record<string, Json> = Object.create(null);

@@ -227,7 +227,7 @@ export class Feed {
   /** Sends the snapshot. Changes are recorded from before the first page on, and sent after the pages, so the reader ends up with the
    *  current state. */
   async *#pages(): AsyncGenerator<FeedChunk, void> {
-    for (let after: RowKey | null | undefined; after !== null; ) {
+    for (let after: RowKey | null | undefined; after !== null;) {
       const { bucket, prefix, ranges } = this.#options.scope;
       const range = { bucket, prefix, ...this.#page };
       const { rows, next } = await scanning(this.#local.replica, ranges).scan(
@@ -301,7 +301,7 @@ export class Feed {
     const { bucket, prefix, ranges } = this.#options.scope;
     const policies = this.#policiesNow;
     const of = { order: "key", bucket, prefix, tags: [], ...this.#page } as const;
-    for (let after: OpeningPlace | null | undefined; after !== null; ) {
+    for (let after: OpeningPlace | null | undefined; after !== null;) {
       const { rows, next } = await this.#local.replica.conflicts({ ...of, ...(after && { after }) });
       const texts = rows.filter(({ key }) => covers(ranges, key)).map((row) => this.#record(row, row));
       if (texts.some((text) => text !== "")) yield { text: texts.join("") };

@@ -143,7 +143,7 @@ class Simulation {
 
   async *#compareOpen(): AsyncGenerator<Difference, void> {
     const { bucket } = this.#place;
-    for (let after: OpeningPlace | null | undefined; after !== null; ) {
+    for (let after: OpeningPlace | null | undefined; after !== null;) {
       const range = {
         order: "key",
         bucket,

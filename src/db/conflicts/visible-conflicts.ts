@@ -73,7 +73,7 @@ export async function hasConflictWithin(local: LocalShard, ranges: RuleRanges, b
 /** Like `replica.conflictCounts`, for one bucket. The store counts only whole buckets, so each conflict is read. */
 export async function countsWithin(local: LocalShard, ranges: RuleRanges, bucket: string): Promise<OpeningCount[]> {
   const groups = new Map<string, OpeningCount>();
-  for (let after: OpeningPlace | null | undefined; after !== null; ) {
+  for (let after: OpeningPlace | null | undefined; after !== null;) {
     const query = { order: "key", bucket, tags: [], ...PAGE, ...(after && { after }) } as const;
     const { rows, next }: ConflictPage = await conflictsWithin(local, ranges, query);
     for (const { row, openedMs } of rows) {

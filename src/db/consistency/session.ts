@@ -210,7 +210,7 @@ export function sessionPart({ replica, shard, plane }: LocalShard, seen: readonl
  *  the latest writes to only some ten shards. Null if the list would be too long. */
 export function sessionList(tokens: Pick<Tokens, "session">, seen: readonly PartitionSeen[]): string | null {
   const list: string[] = [];
-  for (let left = seen; left.length > 0; ) {
+  for (let left = seen; left.length > 0;) {
     if (list.length === RESPONSE_SESSIONS_MAX) return null;
     let [fitting, tooMany, token]: [number, number, string | null] = [0, left.length + 1, null];
     while (fitting + 1 < tooMany) {

@@ -191,7 +191,7 @@ export class Staging {
   async #countUploads(): Promise<number> {
     const range = { bucket: this.#rowKey.bucket, prefix: this.#callerPrefix, limit: UPLOADS_MAX, maxBytes: SCAN_BYTES };
     let uploads = 0;
-    for (let after: string | undefined; uploads < UPLOADS_MAX; ) {
+    for (let after: string | undefined; uploads < UPLOADS_MAX;) {
       const { rows, next } = await this.#local.replica.scan({ ...range, ...(after !== undefined && { after }) }, true);
       uploads += rows.length;
       if (!next) break;

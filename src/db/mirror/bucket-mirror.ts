@@ -136,7 +136,7 @@ export class BucketMirror {
 
   async #withRetries(work: (source: Source) => Promise<void>): Promise<void> {
     const { clock, timers } = this.#router.everywhere.env;
-    for (const untilMs = clock.monotonicMs() + RETRY_TIMEOUT_MS; ; ) {
+    for (const untilMs = clock.monotonicMs() + RETRY_TIMEOUT_MS; ;) {
       const source = await this.#completeSource();
       try {
         await work(source);

@@ -1,6 +1,5 @@
 import { Moved } from "../../cluster/placement/rpc/shard-rpc.ts";
 import type { Shard } from "../../cluster/placement/shard-map.ts";
-import { groupBy } from "../../core/kernel/group-by.ts";
 import { sleep } from "../../runtime/async/sleep.ts";
 import { pollUntil } from "../../runtime/async/timeout.ts";
 import { isCounting, usualLevel } from "../consistency/levels.ts";
@@ -111,7 +110,7 @@ export class HomeSource implements Source {
       const input = { changes, isOfClient: writer !== null };
       await reader.atHolder((node) => router.one(reader.shard, WRITE, context, input, { node, mayRepeat: true }));
     };
-    const [first, ...others] = groupBy(all, (change) => router.shardOf(change).number);
+    const [first, ...others] = Map.groupBy(all, (change) => router.shardOf(change).number);
     if (first) await writeAt(first);
     if (others.length === 0) return;
     await sleep(router.everywhere.env.timers, HEAD_START_MS);

@@ -89,7 +89,7 @@ export async function openRowFeed(router: Router, shard: Shard, mirrored: Mirror
 
 function batchIn({ head, bytes = EMPTY_BYTES }: Message): RowBatch {
   const rows: RowBatch["rows"][number][] = [];
-  for (const input = new Reader(bytes); input.left > 0; )
+  for (const input = new Reader(bytes); input.left > 0;)
     rows.push({ key: fromUtf8(input.bytes()), row: decodeRow(input.bytes()) });
   return { ...parseBody(batchHead, head), rows };
 }

@@ -82,7 +82,7 @@ export class LocalRowFeed implements RowFeed {
       yield { rows: page.rows };
       after = page.next?.key;
     } while (after !== undefined);
-    for (let passed = -1; !this.#isEnded; ) {
+    for (let passed = -1; !this.#isEnded;) {
       const [barrier, keys] = [this.#barrier, [...this.#changed]];
       this.#changed.clear();
       for (let at = 0; at < keys.length; at += BATCH_ROWS) {

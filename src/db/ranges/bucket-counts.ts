@@ -2,7 +2,6 @@ import { z } from "zod";
 import type { Placement } from "../../cluster/placement/placement.ts";
 import { allShards, EVERYWHERE, holdersOf, type Shard } from "../../cluster/placement/shard-map.ts";
 import { compareText } from "../../core/kernel/bytes.ts";
-import { groupBy } from "../../core/kernel/group-by.ts";
 import { nameOfHome } from "../../core/metadata/generations.ts";
 import { homeOf } from "../../core/metadata/homes.ts";
 import { generationsOf } from "../../core/metadata/resharding.ts";
@@ -88,7 +87,7 @@ async function sumShards(
     const reported = node === undefined ? [] : await requestCounts(placement, node, nodeShards);
     await Promise.all(nodeShards.map((shard, i) => add(shard, reported[i])));
   };
-  await Promise.all([...groupBy(shards, (shard) => firstHolder(router, shard))].map(countAtNode));
+  await Promise.all([...Map.groupBy(shards, (shard) => firstHolder(router, shard))].map(countAtNode));
   return { records: sorted(records), missing };
 }
 

@@ -1,4 +1,3 @@
-import { groupBy } from "../../core/kernel/group-by.ts";
 import { ProblemError } from "../../core/kernel/problem-error.ts";
 import { Unavailable, type WriteResult } from "../../replica/api.ts";
 import { defaultLevelOf } from "../consistency/default-level.ts";
@@ -18,7 +17,7 @@ export interface WrittenLine {
 /** Resolves with the error that stops the import, or with null when all these lines are durable enough. */
 export async function awaitLevels(local: LocalShard, lines: readonly WrittenLine[]): Promise<Error | null> {
   try {
-    for (const [bucket, bucketLines] of groupBy(lines, (line) => line.bucket))
+    for (const [bucket, bucketLines] of Map.groupBy(lines, (line) => line.bucket))
       if (isCounting(usualLevel(local, "w", bucket)))
         await defaultLevelOf(local, bucket)(joinSeen(bucketLines.map(({ result }) => wroteOf(result))));
     return null;

@@ -29,7 +29,7 @@ export function recordAt(
     Object.entries({ bucket, key, ttl, expires }).filter(([, value]) => value !== undefined),
   );
   const phases: Phase[] = [];
-  for (let part: JsonObject | null = line; part; ) {
+  for (let part: JsonObject | null = line; part;) {
     const { until, rest, ...values }: JsonObject = part;
     if (hasPhases(part) && (until === undefined || !isObject(rest)))
       throw new InputError(

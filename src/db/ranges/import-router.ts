@@ -3,7 +3,6 @@ import { Moved } from "../../cluster/placement/rpc/shard-rpc.ts";
 import { EVERYWHERE, type Shard } from "../../cluster/placement/shard-map.ts";
 import { InputError, present } from "../../core/kernel/assert.ts";
 import { Reader, Writer } from "../../core/kernel/bytes.ts";
-import { groupBy } from "../../core/kernel/group-by.ts";
 import { ProblemError } from "../../core/kernel/problem-error.ts";
 import type { ControlState } from "../../core/metadata/state.ts";
 import { Unavailable } from "../../replica/types/unavailable.ts";
@@ -71,7 +70,7 @@ function partOp(name: string, isDryRun: boolean): ShardOp<readonly PartLine[], P
       },
       input({ body }) {
         const lines: PartLine[] = [];
-        for (const input = new Reader(body); input.left > 0; )
+        for (const input = new Reader(body); input.left > 0;)
           lines.push({ number: input.uint(), bytes: input.bytes() });
         return lines;
       },
@@ -261,7 +260,7 @@ export class ImportRouter implements Importer {
   /** If a bucket moves meanwhile, its lines are sent to their new shards. */
   async #write(lines: readonly QueuedLine[]): Promise<void> {
     const isStale = hasMoved(this.#router, this.#state);
-    const parts = isStale ? [...groupBy(lines, (line) => this.#shardOf(line).number).values()] : [lines];
+    const parts = isStale ? [...Map.groupBy(lines, (line) => this.#shardOf(line).number).values()] : [lines];
     const state = stateNow(this.#router);
     for (const part of parts) {
       const left = await unlessMoved(this.#router, state, () => this.#writePart(part));

@@ -94,7 +94,7 @@ export async function* namesUnder(
 ): AsyncGenerator<string> {
   const limit = delimiter === "" ? 1 : FOLDERS_IN_PAGE;
   const request = { ...range, delimiter, limit, withValues: false, isPartial: true };
-  for (let after: string | null | undefined; after !== null; ) {
+  for (let after: string | null | undefined; after !== null;) {
     const from: string | undefined = after;
     const { entries, next, missing } = await readUnmoved(router, () => gather(router, context, request, from));
     if (missing.length > 0)

@@ -4,7 +4,6 @@ import { Moved } from "../../cluster/placement/rpc/shard-rpc.ts";
 import { EVERYWHERE, type Shard } from "../../cluster/placement/shard-map.ts";
 import { fromBase64Url, toBase64Url } from "../../core/kernel/bytes.ts";
 import { hasFeature } from "../../core/kernel/features.ts";
-import { groupBy } from "../../core/kernel/group-by.ts";
 import { parseBody } from "../../runtime/transport/frames.ts";
 import { Principal } from "../../security/auth/principal.ts";
 import type { RowKey } from "../../storage/store.ts";
@@ -131,7 +130,7 @@ export class RoutedRows {
   }
 
   async *scan(bucket: string, prefix: string): AsyncGenerator<RowPage["rows"][number]> {
-    for (let after: string | undefined; ; ) {
+    for (let after: string | undefined; ;) {
       const { rows, next } = await this.page(bucket, prefix, after);
       yield* rows;
       if (!next) return;
@@ -148,7 +147,7 @@ export class RoutedRows {
       router.one(shard, WRITE, context, { changes: shardChanges, isOfClient: writer !== null }, { mayRepeat: true });
     const once = async (): Promise<void> => {
       for (const { bucket } of changes) this.#mustBeServed(bucket);
-      const [last, ...others] = [...groupBy(changes, (change) => router.shardOf(change).number).values()].map(
+      const [last, ...others] = [...Map.groupBy(changes, (change) => router.shardOf(change).number).values()].map(
         (shardChanges) => [router.shardOf(shardChanges[0] as PlainChange), shardChanges] as const,
       );
       if (others.length > 0) await Promise.all(others.map(writeAt));

@@ -179,7 +179,7 @@ export class Rows {
   }
 
   async *scan(bucket: string, prefix: string): AsyncGenerator<RowKey & { readonly row: Row }> {
-    for (let after: string | undefined; ; ) {
+    for (let after: string | undefined; ;) {
       const { rows, next } = await this.page(bucket, prefix, after);
       yield* rows;
       if (!next) return;

@@ -42,7 +42,7 @@ const STRING_OR_NUMBER = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.e+-]*/gi;
 export function setJson(holder: object, key: Key, text: string): void {
   (holder as Record<Key, unknown>)[key] = parseJson(text);
   if (!MAYBE_LONG.test(text)) return;
-  // Node.js 20 gives a reviver no source text. So the text is parsed again, with its long numbers as strings.
+  // The text is parsed again, with its long numbers as strings.
   const quoted = text.replace(STRING_OR_NUMBER, (token) =>
     !token.startsWith('"') && Math.abs(Number(token)) > Number.MAX_SAFE_INTEGER ? `"${token}"` : token,
   );

@@ -74,7 +74,7 @@ export class Pattern {
     const { text } = subject;
     let reached: State[] = [];
     let following: State[] = [];
-    for (let at = isBackward ? text.length : 0; ; ) {
+    for (let at = isBackward ? text.length : 0; ;) {
       const code = isBackward ? codePointBefore(text, at) : (text.codePointAt(at) ?? -1);
       reached.push(start);
       if (this.#advance(reached, following, subject, at, code) === end.round) {

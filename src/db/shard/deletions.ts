@@ -142,7 +142,7 @@ export class Deletions {
   }
 
   async *#pages({ bucket, prefix }: DeletionScope): AsyncGenerator<Awaited<ReturnType<ReplicaApi["scan"]>>["rows"]> {
-    for (let after: RowKey | null | undefined; after !== null; ) {
+    for (let after: RowKey | null | undefined; after !== null;) {
       const range = { bucket, prefix, ...PAGE };
       const page = await this.#replica.scan(after ? { ...range, after: after.key } : range);
       // A scan finds nothing of a bucket that has moved away, and the deletion would seem to be done.

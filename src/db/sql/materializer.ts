@@ -247,7 +247,7 @@ export class Materializer implements TableMaterializer {
     this.total = (await replica.buckets()).find((count) => count.bucket === bucket)?.rows ?? 0;
     const shouldCopy = this.total >= this.#parts.files.copiesFrom;
     if (shouldCopy) await replica.placeRows();
-    for (let next: string | null | undefined; next !== null; ) {
+    for (let next: string | null | undefined; next !== null;) {
       if (this.#stopped || this.#isDamaged) return;
       const after = next ?? null;
       const page = shouldCopy ? await file.copy(after) : null;
@@ -294,7 +294,7 @@ export class Materializer implements TableMaterializer {
   async #reapplyPolicies(file: TableSink): Promise<void> {
     const { bucket, prefix = "" } = this.table.declaration;
     const policies = this.#policiesNow;
-    for (let after: OpeningPlace | null | undefined; after !== null && !this.#stopped; ) {
+    for (let after: OpeningPlace | null | undefined; after !== null && !this.#stopped;) {
       const of = { order: "key", bucket, prefix, tags: [], ...PAGE } as const;
       const { rows, next } = await this.#parts.replica.conflicts({ ...of, ...(after && { after }) });
       for (const { key } of rows) this.#stale.set(key, { bucket, key });
@@ -324,7 +324,7 @@ export class Materializer implements TableMaterializer {
   async #catchUp(file: TableSink): Promise<void> {
     let batch = new ChangeBatch();
     let noted = 0;
-    for (let isComplete = false; !isComplete; ) {
+    for (let isComplete = false; !isComplete;) {
       noted = this.#noted;
       const { keys, seen } = await this.#take(file);
       if (!this.#changes.reachesBack()) return; // all records will be read again

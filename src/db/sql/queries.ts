@@ -242,7 +242,7 @@ class Live implements LiveQuery {
 
   async #waitUntilReady(): Promise<void> {
     const { clock } = this.#parts.env;
-    for (const untilMs = clock.monotonicMs() + READY_TIMEOUT_MS; !this.#ended && !this.#parts.isReady(); ) {
+    for (const untilMs = clock.monotonicMs() + READY_TIMEOUT_MS; !this.#ended && !this.#parts.isReady();) {
       if (clock.monotonicMs() >= untilMs) {
         this.end();
         throw catchingUp();

@@ -1,7 +1,6 @@
 import { VersionVector } from "../../../crdt/index.ts";
 import { InputError } from "../../core/kernel/assert.ts";
 import type { Reader, Writer } from "../../core/kernel/bytes.ts";
-import { groupBy } from "../../core/kernel/group-by.ts";
 import { type ActorId, parseActorId } from "../../core/kernel/ids.ts";
 import { isPlaceholder, isSummary, type PartitionSeen, placeholderOf, randomOfActor } from "../../replica/api.ts";
 
@@ -28,7 +27,7 @@ export function renumber(partition: number, base: number): number {
 
 /** Groups the partitions of a token by shard number. Partitions keep the numbers that they have in tokens. */
 export function byShardNumber(seen: readonly PartitionSeen[]): Map<number, PartitionSeen[]> {
-  return groupBy(seen, ({ partition }) => Math.floor(partition / SHARD_PARTITIONS));
+  return Map.groupBy(seen, ({ partition }) => Math.floor(partition / SHARD_PARTITIONS));
 }
 
 export type Entries = readonly (readonly [ActorId, number])[];

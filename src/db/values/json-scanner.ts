@@ -63,7 +63,7 @@ export class JsonScanner {
 
   /** Returns the weight of all chunks so far. Throws InputError `too-deep`, or the error of the list's limit. */
   take(chunk: Uint8Array): number {
-    for (let at = 0; at < chunk.length; )
+    for (let at = 0; at < chunk.length;)
       at = this.#isInString ? this.#takeString(chunk, at) : this.#takeOthers(chunk, at);
     this.#chars += chunk.length;
     return this.#weight + this.#chars * (this.#isWide ? 2 : 1);

@@ -43,7 +43,7 @@ export function changesOf(update: Uint8Array): Change[] {
  *  many bytes. */
 export function chunksOf(update: Uint8Array): Uint8Array[] {
   const chunks: Uint8Array[] = [];
-  for (let at = 0; at < update.length; ) {
+  for (let at = 0; at < update.length;) {
     let length = 0;
     let next = at + 9;
     for (let factor = 1; ; factor *= 128) {

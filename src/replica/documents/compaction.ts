@@ -61,7 +61,7 @@ export class DocumentCompaction {
   /** Visits all documents. It does not reject on transient errors, or on errors caused by the node's shutdown. */
   async round(): Promise<void> {
     try {
-      for (let after: string | null = null; !this.#task.isStopped; ) {
+      for (let after: string | null = null; !this.#task.isStopped;) {
         const { documents, next } = await this.#options.replica.documents.list(after);
         for (const key of documents) {
           if (this.#task.isStopped) return;

@@ -40,7 +40,7 @@ export async function* recordsWithStock({
 }: LostSharesOptions): AsyncGenerator<(RowKey & { readonly row: Row })[]> {
   for (const { bucket } of await store.buckets()) {
     if (isAuxRow({ bucket }) || owners.destroyed.has(bucket) || !owners.isListed({ bucket })) continue;
-    for (let after: string | undefined, isEnd = false; !isEnd; ) {
+    for (let after: string | undefined, isEnd = false; !isEnd;) {
       const { rows, next } = await reader.scan({ bucket, ...PAGE, ...(after !== undefined && { after }) });
       yield rows.filter(({ row }) => boundedIn(row).length > 0);
       after = next?.key;

@@ -105,7 +105,7 @@ export class EscrowHandoff {
   async #round(): Promise<number> {
     let left = 0;
     for (const { bucket } of await this.#options.buckets())
-      for (let after: string | undefined, isEnd = false; !isEnd; ) {
+      for (let after: string | undefined, isEnd = false; !isEnd;) {
         const { rows, next } = await this.#options.reader.scan({
           bucket,
           ...PAGE,

@@ -86,7 +86,7 @@ export class StockOpener {
     const attempt: Attempt = { partition: pipeline.place(counter).partition, dot, witnesses: new Map(), isOver: false };
     for (const peer of peers.outgoing) void this.#ask(peer, attempt);
     try {
-      for (let tried: Witnesses = "none"; tried !== "all"; ) {
+      for (let tried: Witnesses = "none"; tried !== "all";) {
         const hasMore = (): boolean => this.#isStopped || this.#witnessesOf(attempt) !== tried;
         if (!(await pollUntil(env, hasMore, untilMs - env.clock.monotonicMs())) || this.#isStopped) break;
         tried = this.#witnessesOf(attempt);

@@ -29,7 +29,7 @@ export class ExpiredKeys {
   /** All records that expire between these times, and possibly others. Records that were removed since are in the
    *  log. */
   async *between(fromMs: number, toMs: number): AsyncGenerator<readonly RowKey[], void> {
-    for (let after = dueFrom(Math.max(0, fromMs - LATE_MS)); ; ) {
+    for (let after = dueFrom(Math.max(0, fromMs - LATE_MS)); ;) {
       const due = await this.#store.scanKeys({ bucket: dueBucket, prefix: "", after, ...PAGE });
       const inRange = due.filter((row) => dueMs(row) <= toMs);
       if (inRange.length > 0) yield inRange.map((row) => recordOfAuxRow(row).record);

@@ -15,7 +15,7 @@ export function scopesOf(bucket: string): [KeyRange, ...KeyRange[]] {
 
 /** Rows of a range, a page at a time. */
 export async function* pagesOf(store: Store, range: KeyRange): AsyncGenerator<readonly RowRead[]> {
-  for (let after: string | undefined; ; ) {
+  for (let after: string | undefined; ;) {
     const rows = await store.scanKeys(after === undefined ? range : { ...range, after });
     const last = rows.at(-1);
     if (!last) return;

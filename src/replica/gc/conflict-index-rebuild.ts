@@ -33,7 +33,7 @@ async function indexMarkedRows({ store, owners, env }: RestoreOptions): Promise<
   const listed = (await store.countOpenings()).reduce((sum, { open }) => sum + open, 0);
   if (listed === (await store.countConflicts())) return;
   const nowMs = env.clock.wallMs();
-  for (let after: RowKey | undefined; ; ) {
+  for (let after: RowKey | undefined; ;) {
     const reads = await store.scanConflicts(after ? { ...PAGE, after } : PAGE);
     after = reads.at(-1);
     if (!after) return;
@@ -56,7 +56,7 @@ const COUNTER_TAG = tagOf("type", "counter");
  *  row has no conflict before or after the write. This reads only the rows whose conflict has a counter. */
 async function dropJoinedNumbers(store: Store): Promise<void> {
   const range = { order: "key", tags: [COUNTER_TAG], ...PAGE } as const;
-  for (let after: OpeningPlace | undefined; ; ) {
+  for (let after: OpeningPlace | undefined; ;) {
     const listed = await store.scanOpenings(after ? { ...range, after } : range);
     after = listed.at(-1);
     if (!after) return;

@@ -113,7 +113,7 @@ export class ExpiryReaper {
     if (backMs < this.#reportedMs - SET_BACK_MS) this.#reportedMs = backMs;
     let remaining = 0;
     try {
-      for (let after: string | undefined; !this.#stopped; ) {
+      for (let after: string | undefined; !this.#stopped;) {
         const due = await this.#dueAfter(after, nowMs);
         const last = due.at(-1);
         if (!last) break;

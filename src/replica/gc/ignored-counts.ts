@@ -66,7 +66,7 @@ export class IgnoredCounts {
   async #save(): Promise<void> {
     this.#isSaving = true;
     try {
-      for (let saved: unknown; saved !== this.#records; ) {
+      for (let saved: unknown; saved !== this.#records;) {
         saved = this.#records;
         await this.#options.pipeline.remember([{ name: SETTING, value: JSON.stringify(saved) }]);
       }

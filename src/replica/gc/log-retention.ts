@@ -98,7 +98,7 @@ export class LogRetention {
    *  time. Each round takes as much of that span as would be enough under a steady load. */
   async #shrink(): Promise<number> {
     const { store } = this.#options;
-    for (let total = 0; ; ) {
+    for (let total = 0; ;) {
       const { bytes } = await store.logSize();
       const excessBytes = bytes - this.logMaxBytes * (1 - FRACTION);
       if (excessBytes <= 0) return total;

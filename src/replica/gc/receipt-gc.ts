@@ -57,7 +57,7 @@ export class ReceiptGc {
   /** Returns false if the disk was full. */
   async #drop(bucket: string, isOld: (row: RowRead) => boolean): Promise<boolean> {
     const { store, pipeline } = this.#options;
-    for (let after: string | undefined; ; ) {
+    for (let after: string | undefined; ;) {
       const rows = await store.scanKeys({ bucket, prefix: "", ...STEP, ...(after !== undefined && { after }) });
       const last = rows.at(-1);
       if (!last) return true;

@@ -133,7 +133,7 @@ export class TombstoneGc {
     const nowMs = env.clock.wallMs();
     const due: RowRead[] = [];
     let next: RowRead | undefined;
-    for (let rows = await store.scanKeys(INDEX_PAGE); rows.length > 0; ) {
+    for (let rows = await store.scanKeys(INDEX_PAGE); rows.length > 0;) {
       due.push(...rows.filter((row) => dueMs(row) <= nowMs));
       next = rows.find((row) => dueMs(row) > nowMs);
       if (next || due.length >= ROUND_MAX) break;

@@ -102,7 +102,7 @@ class Replacements {
   /** Starts with all requests as possible members of the cycle. Each round drops those that were certainly removed or
    *  replaced by a non-member, and those that don't lead back to `start`. */
   #mayBeInClosedCycle(start: Request, place: string | null): boolean {
-    for (let members: ReadonlySet<Request> | null = null; ; ) {
+    for (let members: ReadonlySet<Request> | null = null; ;) {
       const reached = new Set([start]);
       const replacedBy = new Map<Request, Request[]>();
       for (const request of reached) {

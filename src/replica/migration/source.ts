@@ -93,7 +93,7 @@ export class MigrationSource {
   /** A row without values doesn't count: it may wait forever for a value that was removed before it arrived, and was
    *  then lost. */
   async has(bucket: string): Promise<boolean> {
-    for (let after: string | undefined; ; ) {
+    for (let after: string | undefined; ;) {
       const reads = await this.#options.store.scanKeys({
         bucket,
         prefix: "",
@@ -135,7 +135,7 @@ export class MigrationSource {
   async receiptsOf(record: RowKey): Promise<Receipt[]> {
     const receipts: Receipt[] = [];
     for (const bucket of receiptBuckets)
-      for (let after: string | null = null, isEnd = false; !isEnd; ) {
+      for (let after: string | null = null, isEnd = false; !isEnd;) {
         const reads = await this.#scan(bucket, auxPrefix(record), after);
         for (const { body } of reads) if (body) receipts.push(readReceipt(body));
         after = reads.at(-1)?.key ?? null;

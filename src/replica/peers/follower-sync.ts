@@ -85,7 +85,7 @@ export class FollowerSync {
    *  `timeoutMs`. */
   async reach(atMs: number, timeoutMs: number): Promise<boolean> {
     const { env } = this.#options;
-    for (const untilMs = env.clock.monotonicMs() + timeoutMs; !this.#has(atMs); ) {
+    for (const untilMs = env.clock.monotonicMs() + timeoutMs; !this.#has(atMs);) {
       const leftMs = untilMs - env.clock.monotonicMs();
       if (leftMs <= 0 || this.#isStopped) return false;
       await within(env, Math.ceil(leftMs), this.#compare());

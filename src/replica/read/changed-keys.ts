@@ -216,7 +216,7 @@ export class ChangedKeys {
     const changed = new Map<string, RowKey>();
     for (const [partition, vector] of now.entries())
       for (const { actor, from, to } of vector.missingFrom(this.#reported[partition] ?? new VersionVector()))
-        for (let next = from + 1; next <= to; ) {
+        for (let next = from + 1; next <= to;) {
           const records = await this.#options.store.readLogOf(partition, actor, next, LOG_RECORDS, LOG_BYTES);
           const last = records.at(-1);
           if (!last) break;

@@ -76,7 +76,7 @@ export class DocumentStore {
   async all(key: RowKey): Promise<Map<DotKey, Part>> {
     const parts = new Map<DotKey, Part>();
     const range = { ...partsOfDocument(key), ...PAGE };
-    for (let after: string | undefined; ; ) {
+    for (let after: string | undefined; ;) {
       const reads = await this.#options.store.scanKeys(after === undefined ? range : { ...range, after });
       const last = reads.at(-1);
       if (!last) return parts;

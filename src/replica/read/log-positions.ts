@@ -70,7 +70,7 @@ export async function takeBack(
   const vectors = partitions.map(({ state }) => state.vector.copy());
   const lowered = partitions.map(() => new Map<ActorId, number>());
   let left = [...surplus.values()].reduce((sum, dots) => sum + dots, 0);
-  for (let toPos = lastPos; left > 0 && toPos > 0; ) {
+  for (let toPos = lastPos; left > 0 && toPos > 0;) {
     // Pages grow, because the records of other writers may lie in between.
     const afterPos = Math.max(0, toPos - Math.min(Math.max(left, lastPos - toPos), PAGE_RECORDS));
     const records = await between(store, afterPos, toPos);
@@ -97,7 +97,7 @@ type Span = Pick<LogRecord, "partition" | "actor" | "first" | "last">;
 /** Keeps no bodies, because a page of large records would take much memory. */
 async function between(store: LogEnd["store"], afterPos: number, toPos: number): Promise<Span[]> {
   const spans: Span[] = [];
-  for (let at = afterPos; at < toPos; ) {
+  for (let at = afterPos; at < toPos;) {
     const records = await store.readLog(at, toPos - at, PAGE_BYTES);
     for (const { pos, partition, actor, first, last } of records)
       if (pos <= toPos) spans.push({ partition, actor, first, last });

@@ -217,7 +217,7 @@ export class RowReader {
     let room = sizesOf(this.#options.env).rowsWeight / 2;
     let after = from;
     const isFull = (): boolean => rows.length >= limit || room <= 0 || (rows.length > 0 && bytes >= maxBytes);
-    for (let scanned = 0; !isFull() && scanned < SCANNED_MAX; ) {
+    for (let scanned = 0; !isFull() && scanned < SCANNED_MAX;) {
       const { damageChanges } = this.#options.repair;
       // One more row tells whether the page is the last. After many rows without a visible value, more are likely to
       // follow, so take larger steps.

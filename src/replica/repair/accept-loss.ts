@@ -77,7 +77,7 @@ export class LossAcceptance {
 
   async #remainsAt(peer: BulkSource, partition: number, leaves: readonly number[]): Promise<Remains[]> {
     const all: Remains[] = [];
-    for (let left = leaves; left.length > 0; ) {
+    for (let left = leaves; left.length > 0;) {
       const request = { partition, leaves: left, evenDamaged: true };
       const reply = await callRpc(await peer.bulk(), ROWS, request, ROWS_TIMEOUT_MS);
       if (!left.some((leaf) => reply.sound.includes(leaf)))

@@ -105,7 +105,7 @@ async function addRows({ id, sums }: Partition, { config, env, store, layout }: 
 async function sumsOfLog({ id, state }: Partition, { store, layout }: Context): Promise<MerkleDigests | null> {
   const sums = new MerkleDigests(2 ** layout.leafBits);
   for (const [actor, seq] of state.vector.entries())
-    for (let next = 1; next <= seq; ) {
+    for (let next = 1; next <= seq;) {
       const records = await store.readLogOf(id, actor, next, LOG_RECORDS, LOG_BYTES).catch((error: unknown) => {
         // Damage to the log is handled where the log is needed. Here it is only a cross-check, and a peer can provide
         // another.

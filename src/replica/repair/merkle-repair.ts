@@ -184,7 +184,7 @@ export class MerkleRepair {
    *  more arrives. */
   async #compareSome(peer: BulkSource, partition: number, leaves: readonly number[]): Promise<number> {
     let healed = 0;
-    for (let left = leaves; left.length > 0; ) {
+    for (let left = leaves; left.length > 0;) {
       await this.#count(partition, left);
       const link = await peer.bulk();
       const request = { partition, leaves: left, maxBytes: ROWS_BYTES };

@@ -12,7 +12,7 @@ export async function readIntactJournal(
   isHidden: (record: Omit<JournalRecord, "body">) => boolean = () => false,
 ): Promise<JournalRecord[]> {
   const intact: JournalRecord[] = [];
-  for (let page = filter; ; ) {
+  for (let page = filter; ;) {
     const reads = await store.readJournal(page);
     for (const { body, ...record } of reads) {
       if (intact.length >= filter.limit) break;

@@ -8,7 +8,7 @@ const PAGE_BYTES = 2 ** 19;
 
 /** Yields the rows of these slots in pages of bounded size. Each page reflects a single commit. */
 export async function* rowPages(store: Store, slots: SlotRange): AsyncGenerator<readonly RowRead[]> {
-  for (let after: SlotPlace | null = null; ; ) {
+  for (let after: SlotPlace | null = null; ;) {
     const { rows, last } = await store.pageSlots(slots, after, PAGE_BYTES);
     if (!last) return;
     yield rows;

@@ -74,7 +74,7 @@ export class SnapshotFetcher {
   /** Returns null if a peer's log got here first. Rejects with LinkError, InputError, Unavailable, DamagedError or
    *  DiskFullError. */
   async run(): Promise<FetchedSnapshot | null> {
-    for (let sent = 0; ; ) {
+    for (let sent = 0; ;) {
       const link = await this.#peer.bulk();
       const { askedAt, mine } = await this.#options.pipeline.alone(async () => this.#localState());
       // Leaves that change faster than they arrive would be resent for ever. In that case, request all at one vector,

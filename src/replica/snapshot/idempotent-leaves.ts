@@ -60,7 +60,7 @@ export class IdempotentLeaves {
       else note(slot, receipt);
     };
     for (const bucket of receiptBuckets)
-      for (let after: string | undefined; ; ) {
+      for (let after: string | undefined; ;) {
         const rows = await store.scanKeys({ bucket, prefix: "", ...PAGE, ...(after !== undefined && { after }) });
         const last = rows.at(-1);
         if (!last) break;

@@ -95,7 +95,7 @@ export class AntiEntropy {
     to: number,
     pages: Pages = newPages(sizesOf(this.#host.env)),
   ): Promise<void> {
-    for (let lastRequested = 0; ; ) {
+    for (let lastRequested = 0; ;) {
       const from = firstToAsk(this.#host.partition(partition).state, actor);
       // No progress: the peer has the same gap, or has truncated entries that these depend on.
       if (from === null || from === lastRequested || from > to) return;

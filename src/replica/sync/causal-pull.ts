@@ -79,7 +79,7 @@ export class CausalPull {
 
   /** Adds an actor's entries up to this dot, and the rest of the dot's group. */
   async #reach(partition: number, { actor, seq }: Dot): Promise<boolean> {
-    for (let to = seq; this.#seq(partition, actor) < to; ) {
+    for (let to = seq; this.#seq(partition, actor) < to;) {
       const body = await this.#next(partition, actor);
       const entry = body && decodeEntry(body);
       if (!body || entry?.actor !== actor || !(await this.#add(partition, entry, body))) return false;

@@ -83,7 +83,7 @@ export class SnapshotReader {
   async *rows(): AsyncGenerator<readonly WireRow[]> {
     try {
       let next = this.#read(0);
-      for (let offset = 0; offset < this.#opened.rows; ) {
+      for (let offset = 0; offset < this.#opened.rows;) {
         const rows = await next;
         if (rows.length === 0) throw new InputError("bad-copy", "the peer's snapshot is truncated");
         offset += rows.length;
@@ -120,7 +120,7 @@ export class SnapshotReader {
     if (!first || left === undefined) return rows;
     const pieces = [first.body];
     let skip = first.body.length;
-    for (let more = left; more > 0; ) {
+    for (let more = left; more > 0;) {
       const response = await this.#requestPage(offset, skip);
       const piece = response.rows[0]?.body;
       if (!piece || piece.length === 0 || skip > MAX_ROW_BYTES)

@@ -139,7 +139,7 @@ export class VectorExchange {
   async #fetchRuns(link: Requester): Promise<VersionVector[]> {
     const request = new VectorDiffRequest(this.runs);
     const pages: Uint8Array[] = [];
-    for (let fromMs: number | null = 0; fromMs !== null; ) {
+    for (let fromMs: number | null = 0; fromMs !== null;) {
       const { page, nextMs }: RunsPage = await callRpc(
         link,
         RUNS_PAGE,

@@ -135,7 +135,7 @@ export class GroupCommit {
   }
 
   async #runUntilPause(): Promise<void> {
-    for (let forming = await this.#form(null); forming; ) {
+    for (let forming = await this.#form(null); forming;) {
       const under = this.#commit(forming);
       // Wait for both, whether they succeed or fail.
       const [next] = await Promise.allSettled([this.#form(under), under.ended]);

@@ -21,7 +21,7 @@ export class Removals {
   /** Must run inside a job that runs alone, with the partition's current state. */
   async read({ vector }: PartitionState): Promise<RemovedAbove> {
     for (const { actor, from, to } of vector.missingFrom(this.#upTo)) {
-      for (let next = from + 1; next <= to; ) {
+      for (let next = from + 1; next <= to;) {
         const records = await this.#store.readLogOf(this.#partition, actor, next, 512, 2 ** 20);
         const last = records.at(-1);
         if (!last) break;

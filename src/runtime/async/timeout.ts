@@ -35,7 +35,7 @@ export async function pollUntil(
   condition: () => boolean,
   timeoutMs: number,
 ): Promise<boolean> {
-  for (const untilMs = clock.monotonicMs() + timeoutMs; !condition(); ) {
+  for (const untilMs = clock.monotonicMs() + timeoutMs; !condition();) {
     const leftMs = untilMs - clock.monotonicMs();
     if (leftMs <= 0) return false;
     await sleep(timers, Math.min(POLL_MS, Math.ceil(leftMs)));

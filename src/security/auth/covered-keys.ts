@@ -84,7 +84,7 @@ export function scanning(replica: Scanner, ranges: RuleRanges | undefined): Scan
 /** Counts the records in these ranges. The store counts only whole buckets, so each record is read. */
 export async function countWithin(replica: Scanner, ranges: RuleRanges, bucket: string): Promise<number> {
   let records = 0;
-  for (let after: string | null | undefined; after !== null; ) {
+  for (let after: string | null | undefined; after !== null;) {
     const request = { bucket, prefix: "", limit: 500, maxBytes: 2 ** 20, ...(after !== undefined && { after }) };
     const { rows, next }: Page = await scanning(replica, ranges).scan(request);
     records += rows.length;

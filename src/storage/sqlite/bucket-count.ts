@@ -10,7 +10,7 @@ const PAGE = { prefix: "", limit: 1_000, maxBytes: 2 ** 20 };
 export async function countAndList(connection: Connection, listing?: Listing): ReturnType<Store["buckets"]> {
   if (listing) {
     const range = { ...PAGE, bucket: listing.bucket };
-    for (let rows = await scanKeys(connection, range); rows.length > 0; ) {
+    for (let rows = await scanKeys(connection, range); rows.length > 0;) {
       listing.onRows(rows);
       rows = await scanKeys(connection, { ...range, after: (rows.at(-1) as RowKey).key });
     }

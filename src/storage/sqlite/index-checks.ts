@@ -95,7 +95,7 @@ export class IndexChecks {
     const { readOn, nowMs } = this.#options;
     let stepMs = 0;
     for (const table of tables)
-      for (let afterId: number | null = startId; afterId !== null; ) {
+      for (let afterId: number | null = startId; afterId !== null;) {
         if (!(await shouldContinue(stepMs))) return false;
         const [after, startMs]: [number, number] = [afterId, nowMs()];
         afterId = await readOn((connection) => checkStep(connection, table, after));

@@ -139,7 +139,7 @@ export async function replaceIndexes(writer: Connection, tables: readonly Table[
 /** Rejects with TableDamagedError if a table doesn't match the indexes that were just built from it. */
 export async function checkRebuilt(writer: Connection, table: Table): Promise<void> {
   try {
-    for (let afterId: number | null = 0; afterId !== null; ) afterId = await checkStep(writer, table, afterId);
+    for (let afterId: number | null = 0; afterId !== null;) afterId = await checkStep(writer, table, afterId);
   } catch (error) {
     throw error instanceof IndexDamagedError ? new TableDamagedError(table) : error;
   }

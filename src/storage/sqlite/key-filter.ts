@@ -105,7 +105,7 @@ export class KeyFilter {
       this.#filter = filter;
     });
     const lastId = await count(SQL.lastId);
-    for (let afterId = 0; this.#filter === filter && !this.#isComplete; ) {
+    for (let afterId = 0; this.#filter === filter && !this.#isComplete;) {
       const after = afterId;
       const step = await readOn((file) => file.all<Scanned>(SQL.step, after));
       for (const { bucket, id, keys, slots } of step) {

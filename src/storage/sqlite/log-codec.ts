@@ -85,7 +85,7 @@ export interface RecordFilter {
 export function spansOf(bytes: Uint8Array, only?: RecordFilter): RecordSpan[] {
   const view = viewOf(bytes);
   const spans: RecordSpan[] = [];
-  for (let start = 0; start < bytes.length; ) {
+  for (let start = 0; start < bytes.length;) {
     assert(start + HEAD_BYTES <= bytes.length, MALFORMED);
     const flags = view.getUint8(start + FLAGS_AT);
     const bodyAt = start + HEAD_BYTES + (flags & OTHER_INVENTORY ? DELTA_BYTES : 0);

@@ -50,7 +50,7 @@ export async function surveyLog(
   };
   // Memtables first, because records move from memtables into the table, and never the other way.
   for (const { log } of unflushed) for (const record of spansOf(log)) addSpan(record);
-  for (let afterId: number | undefined = 0; afterId !== undefined; ) {
+  for (let afterId: number | undefined = 0; afterId !== undefined;) {
     const after: number = afterId;
     const groups = await readOn((connection) => connection.all<GroupColumns>(SQL.page, after));
     for (const group of groups)

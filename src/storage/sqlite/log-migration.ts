@@ -28,7 +28,7 @@ interface OldColumns {
 
 /** Moves the records of `old_log` into `log`. The caller has begun a transaction. Rejects with DamagedError. */
 export async function moveOldLog(connection: Connection): Promise<void> {
-  for (let after = 0; ; ) {
+  for (let after = 0; ;) {
     const oldRows = await connection.all<OldColumns>(
       `SELECT l.*, a.id AS number, a.name FROM old_log l JOIN actors a ON a.id = l.actor
         WHERE pos > ?1 ORDER BY pos LIMIT ${READ_RECORDS}`,

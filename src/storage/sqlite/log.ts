@@ -216,7 +216,7 @@ export class LogView {
 
   async after(connection: Connection, pos: number, limit: number, maxBytes: number): Promise<LogRecord[]> {
     const page = new BoundedRecords(limit, maxBytes);
-    for (let from = pos; !page.isFull; ) {
+    for (let from = pos; !page.isFull;) {
       const groups = await connection.all<GroupColumns>(LOG_SQL.after, from, this.#flushedPos);
       const [group] = groups;
       if (!group) break;
@@ -238,7 +238,7 @@ export class LogView {
     const { partition, number, fromSeq } = of;
     const page = new BoundedRecords(limit, maxBytes);
     const groupsAtOnce = Math.min(GROUPS_AT_ONCE, Math.ceil(limit / GROUPS_AT_ONCE));
-    for (let from = fromSeq; !page.isFull; ) {
+    for (let from = fromSeq; !page.isFull;) {
       const groups = await connection.all<GroupColumns>(
         LOG_SQL.of,
         partition,
@@ -304,7 +304,7 @@ export async function actorsInLog(
   names: ActorNames,
 ): Promise<Pick<LogRecord, "partition" | "actor">[]> {
   const actors: Pick<LogRecord, "partition" | "actor">[] = [];
-  for (let [partition, from] = [0, 0]; ; ) {
+  for (let [partition, from] = [0, 0]; ;) {
     const [next] = await connection.all<{ partition: number; actor: number }>(LOG_SQL.nextActor, partition, from);
     // A damaged index may lead backwards.
     if (!next || (next.partition - partition || next.actor - from) < 0) return actors;

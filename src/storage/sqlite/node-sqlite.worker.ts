@@ -1,5 +1,5 @@
 import { existsSync } from "node:fs";
-import { createRequire } from "node:module";
+import { DatabaseSync, type SQLInputValue, type StatementSync } from "node:sqlite";
 import { parentPort } from "node:worker_threads";
 import { present } from "../../core/kernel/assert.ts";
 import { bytesOf, type OpenMode, PREPARED_MAX, type SqlValue } from "./engine.ts";
@@ -26,48 +26,17 @@ export type WorkerReply =
   | { readonly ok: true; readonly value: unknown }
   | { readonly ok: false; readonly message: string; readonly errno: number | null; readonly prepared: boolean };
 
-/** Declared here because Node 20's types don't have it. */
-interface NodeSqlite {
-  readonly DatabaseSync: new (file: string | URL, options: NodeSqliteOptions) => Database;
-}
-
-interface NodeSqliteOptions {
-  readonly readOnly: boolean;
-  readonly enableForeignKeyConstraints: boolean;
-  /** In defensive mode, newer Node versions refuse `journal_mode = OFF`, which snapshots use. */
-  readonly defensive: boolean;
-}
-
-interface Database {
-  /** Not in Node 22. */
-  readonly limits?: { attach: number; length: number };
-  prepare(sql: string): Statement;
-  exec(sql: string): void;
-  close(): void;
-}
-
-interface Statement {
-  all(...values: readonly Binding[]): unknown[];
-  iterate(...values: readonly Binding[]): Iterable<Readonly<Record<string, unknown>>>;
-  run(...values: readonly Binding[]): { readonly changes: number | bigint };
-  setReadBigInts(isOn: boolean): void;
-}
-
-type BoundValue = SqlValue | bigint;
-type Binding = BoundValue | Readonly<Record<string, BoundValue>>;
-
-const { DatabaseSync }: NodeSqlite = createRequire(import.meta.url)("node:sqlite");
 /** `jsonb_each` exists from SQLite 3.51 on. `json_each` does the same, but is slower. */
 const hasJsonbEach = Number(process.versions.sqlite?.split(".")[1] ?? 0) >= 51;
 const port = present(parentPort, "this file runs in a thread");
-const statements = new Map<string, Statement>();
-let database: Database | undefined;
+const statements = new Map<string, StatementSync>();
+let database: DatabaseSync | undefined;
 /** The size limit of one value. Set only for a file that runs users' statements. */
 let valueBytesMax: number | undefined;
 
 port.on("message", (job: Job) => {
   let prepared = true;
-  const statementOf = (sql: string): Statement => {
+  const statementOf = (sql: string): StatementSync => {
     const cached = statements.get(sql);
     if (cached) return cached;
     prepared = false;
@@ -91,19 +60,19 @@ function compatibleSql(sql: string): string {
   return hasJsonbEach ? sql : sql.replaceAll("jsonb_each", "json_each");
 }
 
-function opened(): Database {
+function opened(): DatabaseSync {
   return present(database, "the file is open");
 }
 
-function runJob(job: Job, statementOf: (sql: string) => Statement): unknown {
+function runJob(job: Job, statementOf: (sql: string) => StatementSync): unknown {
   switch (job.do) {
     case "open":
       database = open(job.file, job.mode);
       return database.exec(`PRAGMA busy_timeout = ${job.busyTimeoutMs}`);
     case "all":
-      return statementOf(job.sql).all(...bindingsOf(job));
+      return statementOf(job.sql).all(...job.values.map(toBoundValue));
     case "run":
-      return Number(statementOf(job.sql).run(...bindingsOf(job)).changes);
+      return Number(statementOf(job.sql).run(...job.values.map(toBoundValue)).changes);
     case "read":
       return read(statementOf(job.sql), job);
     case "exec":
@@ -117,45 +86,35 @@ function runJob(job: Job, statementOf: (sql: string) => Statement): unknown {
   }
 }
 
-function open(file: string, mode: OpenMode): Database {
+function open(file: string, mode: OpenMode): DatabaseSync {
   // `node:sqlite` has no mode that opens a file for writing without creating it.
   if (mode === "write" && !existsSync(file))
     throw Object.assign(new Error("unable to open database file"), { errcode: CANTOPEN });
   return new DatabaseSync(file.startsWith("file:///") ? new URL(file) : file, {
     readOnly: mode === "read",
     enableForeignKeyConstraints: false,
+    // The defensive mode refuses `journal_mode = OFF`, which snapshots use.
     defensive: false,
   });
 }
 
-/** Binds numbered parameters by name, because Node 22.13 doesn't accept positional values for them. */
-function bindingsOf({ sql, values }: { readonly sql: string; readonly values: readonly SqlValue[] }): Binding[] {
-  const all = values.map(toBoundValue);
-  return /\?\d/.test(sql) ? [Object.fromEntries(all.map((value, i) => [`?${i + 1}`, value]))] : all;
-}
-
-/** Node 22 binds an empty array that was cloned from another thread as NULL, because the array has a null pointer. */
-const EMPTY = new Uint8Array(new ArrayBuffer(1), 0, 0);
-
 /** Binds whole numbers as integers, as sqlite3 does. Otherwise `7 / ?` would give different results in the two bindings. */
-function toBoundValue(value: SqlValue): BoundValue {
-  if (value instanceof Uint8Array && value.length === 0) return EMPTY;
+function toBoundValue(value: SqlValue): SQLInputValue {
   return typeof value === "number" && (value | 0) === value ? BigInt(value) : value;
 }
 
-function confine({ limits }: Database, attachedMax: number, valueBytes: number): void {
+function confine({ limits }: DatabaseSync, attachedMax: number, valueBytes: number): void {
   valueBytesMax = valueBytes;
-  if (!limits) return;
   limits.attach = attachedMax;
   limits.length = valueBytes;
 }
 
-function read(statement: Statement, job: Extract<Job, { readonly do: "read" }>): unknown[][] | null {
+function read(statement: StatementSync, job: Extract<Job, { readonly do: "read" }>): unknown[][] | null {
   // Otherwise an integer beyond 2^53 is an error.
   statement.setReadBigInts(true);
   const rows: unknown[][] = [];
   let bytes = 0;
-  for (const columns of statement.iterate(...bindingsOf(job))) {
+  for (const columns of statement.iterate(...job.values.map(toBoundValue))) {
     const row = Object.values(columns).map(toResultValue);
     bytes += bytesOf(row, job.columns);
     if (bytes > job.bytesMax) return null;

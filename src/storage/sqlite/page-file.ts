@@ -73,7 +73,7 @@ export class PageFile {
   async #freelist(wanted: ReadonlySet<number>): Promise<Map<number, ByteRange[]>> {
     const { firstTrunk, freePages, pageBytes } = this.header;
     const free = new Map<number, ByteRange[]>();
-    for (let page = firstTrunk, left = freePages; page !== 0 && left > 0; ) {
+    for (let page = firstTrunk, left = freePages; page !== 0 && left > 0;) {
       const trunk = trunkOf(await this.#read(page, 1));
       if (!trunk) break;
       if (wanted.has(page)) free.set(page, [trunk.unused]);

@@ -64,7 +64,7 @@ export class SecureDelete {
 
   async #keepErasing(): Promise<void> {
     const { everyMs = ERASE_EVERY_MS } = this.#options;
-    for (let isDone = true; await this.#pauses.pause(isDone ? everyMs : everyMs * RETRY_PART); )
+    for (let isDone = true; await this.#pauses.pause(isDone ? everyMs : everyMs * RETRY_PART);)
       isDone = await this.#round().catch((error: unknown) => {
         if (isFull(error) || sqliteCode(error) === "SQLITE_BUSY") return false;
         throw error;
@@ -89,7 +89,7 @@ export class SecureDelete {
     const pageFile = await PageFile.of(file);
     const { pages = 0, pageBytes = 1 } = pageFile?.header ?? {};
     this.#pagesLeft = Math.min(this.#pagesLeft, pages);
-    for (let budget = Math.min(this.#pagesLeft, ROUND_BYTES / pageBytes); pageFile && budget > 0; ) {
+    for (let budget = Math.min(this.#pagesLeft, ROUND_BYTES / pageBytes); pageFile && budget > 0;) {
       if (this.#nextPage > pages) this.#nextPage = 1;
       const count = Math.min(budget, pages + 1 - this.#nextPage);
       const suspects = await pageFile.suspects(this.#nextPage, count);

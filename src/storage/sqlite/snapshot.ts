@@ -92,7 +92,7 @@ async function copyRanges(
 
 /** Divides a range of any size into ranges that are quick to copy. */
 async function* stepsOf(connection: Connection, { from: first, to }: SlotRange): AsyncGenerator<SlotRange> {
-  for (let from = first; from < to; ) {
+  for (let from = first; from < to;) {
     const { slot } = await connection.one<{ readonly slot: number | null }>(LAST_OF_STEP, from, to);
     if (slot === null) return;
     yield { from, to: slot + 1 };
@@ -156,7 +156,7 @@ function toStoreSnapshot(connection: Connection, copied: Copied, release: () => 
 }
 
 async function checkRows(connection: Connection, rows: number, mustBeOpen: () => void): Promise<void> {
-  for (let checked = 0; checked < rows; ) {
+  for (let checked = 0; checked < rows;) {
     mustBeOpen();
     checked += (await readSnapshot(connection, checked, CHECK_BYTES)).length;
   }

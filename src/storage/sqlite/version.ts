@@ -22,5 +22,5 @@ export function faultOf(version: string): string | null {
   const [, minor = 0, patch = 0] = version.split(".").map(Number);
   // sqlite.org/wal.html#walresetbug
   if (minor < 7 || minor > 51 || patch >= (FIRST_FIXED_PATCH[minor] ?? Number.POSITIVE_INFINITY)) return null;
-  return `SQLite ${version} can lose data, though very rarely, when it writes and checkpoints at the same moment: run Starling with Node 22.22.3, 24.15.0 or later, which have a newer one`;
+  return `SQLite ${version} can lose data, though very rarely, when it writes and checkpoints at the same moment: run Starling with a build of Node.js that has SQLite 3.51.3 or later`;
 }

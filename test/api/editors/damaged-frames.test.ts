@@ -52,7 +52,7 @@ function syncedAutomerge(): Uint8Array[] {
   const said: Uint8Array[] = [];
   let [from, to] = [Automerge.from({ text: "hello" }), Automerge.init<{ text: string }>()];
   let [fromState, toState] = [Automerge.initSyncState(), Automerge.initSyncState()];
-  for (let isOver = false; !isOver; ) {
+  for (let isOver = false; !isOver;) {
     const [nextState, message] = Automerge.generateSyncMessage(from, fromState);
     if (message) {
       said.push(message);
@@ -136,7 +136,7 @@ async function pester({ path, key, first, good, inner, whole }: Protocol, frames
   const witness = await connect(node, "/v1/yjs/notes/witness");
   await expect.poll(() => witness.heard.length, PATIENT).toBeGreaterThan(0);
   let refused = 0;
-  for (let n = 0, isDeleted = false; n < frames; ) {
+  for (let n = 0, isDeleted = false; n < frames;) {
     // What comes after it may bring the document back.
     if (n > frames / 2 && !isDeleted) {
       expect((await node.call("DELETE", `/v1/kv/notes/${key}`, { method: "DELETE" })).status).toBe(204);

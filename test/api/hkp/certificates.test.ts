@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { packetBytesOf, withArmor } from "../../../src/api/hkp/armor.ts";
 import { CERTIFICATE_BYTES_MAX, type Certificate, encodeCertificate, union } from "../../../src/api/hkp/certificate.ts";
@@ -31,7 +31,7 @@ describe("a certificate", () => {
     const whole = bytesOf(await vetted(ann.certificate(...parts)));
     const uploads = fc.shuffledSubarray(parts, { minLength: parts.length });
     const sides = fc.array(fc.nat(2), { minLength: parts.length, maxLength: parts.length });
-    const merges = fc.asyncProperty(uploads, sides, async (inOrder, sideOf) => {
+    const merges = fc.property(uploads, sides, async (inOrder, sideOf) => {
       const stored: Certificate[] = [new Map(), new Map(), new Map()];
       for (const [i, part] of inOrder.entries())
         stored[sideOf[i] ?? 0] = await vetted(ann.certificate(part), stored[sideOf[i] ?? 0]);

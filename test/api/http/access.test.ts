@@ -184,7 +184,7 @@ describe("where clients must show a token", async () => {
     exchange(eu, us);
     const { secret } = await tokenFor(eu, "read:a read:c resolve:a", { label: "till" });
     const seen: string[] = [];
-    for (let cursor: string | undefined = ""; cursor !== undefined; ) {
+    for (let cursor: string | undefined = ""; cursor !== undefined;) {
       const query = `limit=1${cursor === "" ? "" : `&cursor=${cursor}`}`;
       const page: Json = await (await eu.call("GET", `/v1/conflicts?${query}`, as(secret))).json();
       for (const { bucket, key } of page.conflicts) seen.push(`${bucket}/${key}`);
@@ -202,7 +202,7 @@ describe("where clients must show a token", async () => {
     const node = guarded();
     const { token, secret } = await tokenFor(node, "read:shop");
     const reader = (await node.call("GET", "/v1/changes?bucket=shop", as(secret))).body?.getReader();
-    for (let text = ""; !text.includes("event: token"); )
+    for (let text = ""; !text.includes("event: token");)
       text += new TextDecoder().decode((await reader?.read())?.value);
     const next = reader?.read();
     await node.call("DELETE", `/v1/tokens/${token}`, as(DISK));

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { parseNodeId, parseRegion } from "../../../src/core/kernel/ids.ts";
 import { LINE_BYTES_PER_ROW_BYTE } from "../../../src/runtime/config/config.ts";
@@ -146,7 +146,7 @@ describe("export", () => {
     const node = makeNode();
     const other = makeNode(1);
     await fc.assert(
-      fc.asyncProperty(
+      fc.property(
         fc.dictionary(fc.string({ unit: "grapheme" }), fc.jsonValue({ maxDepth: 3 }), { minKeys: 1, maxKeys: 5 }),
         async (value) => {
           await node.call("DELETE", "/v1/kv/b/m");

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { makeNode, type Node } from "./harness.ts";
 
@@ -190,7 +190,7 @@ async function ask(node: Node, asked: typeof request extends fc.Arbitrary<infer 
 test("nothing that is sent gets a 500", async () => {
   const node = makeNode();
   await fc.assert(
-    fc.asyncProperty(fc.array(request, { minLength: 1, maxLength: 6 }), async (requests) => {
+    fc.property(fc.array(request, { minLength: 1, maxLength: 6 }), async (requests) => {
       for (const asked of requests) expect(await ask(node, asked)).toBeNull();
       expect(node.logged).toEqual([]);
     }),

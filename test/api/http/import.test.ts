@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { Unavailable } from "../../../src/replica/api.ts";
 import { exchange, importLines, importText, type Json, makeNode, slugOf, until } from "./harness.ts";
@@ -194,7 +194,7 @@ describe("import", () => {
       '{"bucket":"b","key":"é","value":"ü"}\n\n{"bucket":"b","key":"z","value":2}\r\n{"bucket":"b","key":"last","value":3}';
     const bytes = new TextEncoder().encode(text);
     await fc.assert(
-      fc.asyncProperty(fc.array(fc.nat(bytes.length), { maxLength: 12 }), async (cuts) => {
+      fc.property(fc.array(fc.nat(bytes.length), { maxLength: 12 }), async (cuts) => {
         const node = makeNode();
         const ends = [...cuts.sort((a, b) => a - b), bytes.length];
         const body = new ReadableStream<Uint8Array>({

@@ -1,5 +1,5 @@
 import { createHash } from "node:crypto";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import {
   closeRow,
@@ -27,8 +27,8 @@ const tokensOf = (salt: number, clusterId: string): Tokens =>
   new Tokens({ sha256, salt: new Uint8Array(16).fill(salt), clusterId });
 
 describe("MACs", () => {
-  test("one is the first half of SHA-256 over key and message, whatever they are", () => {
-    fc.assert(
+  test("one is the first half of SHA-256 over key and message, whatever they are", async () => {
+    await fc.assert(
       fc.property(
         fc.uint8Array({ minLength: 32, maxLength: 32 }),
         fc.uint8Array({ maxLength: 300, size: "max" }),
@@ -87,9 +87,9 @@ describe("tokens", () => {
     expect(context).toMatchObject({ names: { ranges: [{ actor: actor(1), to: 2n }] } });
   });
 
-  test("a session says again what it was made of", () => {
+  test("a session says again what it was made of", async () => {
     const tokens = tokensOf(1, "c");
-    fc.assert(
+    await fc.assert(
       fc.property(seenArbitrary, (seen) => {
         const token = tokens.session(seen);
         const read = tokens.openSession(token ?? "");
@@ -100,10 +100,10 @@ describe("tokens", () => {
     );
   });
 
-  test("a token with any character changed, cut off or appended to is refused", () => {
+  test("a token with any character changed, cut off or appended to is refused", async () => {
     const tokens = tokensOf(1, "c");
     const token = tokens.session([{ partition: 3, vector: new VersionVector([[actor(1), 9]]) }]) ?? "";
-    fc.assert(
+    await fc.assert(
       fc.property(fc.nat(token.length - 1), fc.constantFrom(..."AZaz09-_!="), (at, char) => {
         fc.pre(token[at] !== char);
         const forged = token.slice(0, at) + char + token.slice(at + 1);
@@ -166,9 +166,9 @@ describe("tokens", () => {
         expect(() => tokens.openContext(key, `${toBase64Url(written)}.${mark}`)).toThrow(/Starling-Context/);
     });
 
-    test("one with any character changed, cut off or appended to is refused", () => {
+    test("one with any character changed, cut off or appended to is refused", async () => {
       const context = contextOf(dots);
-      fc.assert(
+      await fc.assert(
         fc.property(fc.nat(context.length - 1), fc.constantFrom(..."AZaz09-_!=."), (at, char) => {
           fc.pre(context[at] !== char);
           for (const forged of [

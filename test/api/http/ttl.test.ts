@@ -199,7 +199,7 @@ test("where very many are over at once, a page ends early, and its cursor leads 
   await node.call("POST", "/v1/import", { headers, body: [...lines, record("last", {})].join("\n") });
   node.advance(10_000);
   const pages: unknown[] = [];
-  for (let cursor = ""; pages.length < 9; ) {
+  for (let cursor = ""; pages.length < 9;) {
     const page = await node.json("GET", `/v1/kv/many?prefix=&limit=5${cursor}`);
     pages.push([page.items.map(({ key }: Json) => key), page.complete]);
     if (page.cursor === undefined) break;

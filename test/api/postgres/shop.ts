@@ -32,7 +32,7 @@ const ROWS = [
   ["egg", null, null, null, "DK", null],
 ] as const;
 
-/** Node 20 runs no TypeScript, and the engine starts a process: it is the one that was built. */
+/** The engine starts a process from a compiled file, so it is the one that was built. */
 const ENGINE = new URL("../../../dist/src/db/sql/sqlite/engine.js", import.meta.url);
 
 /** Errors of what was built are of another class than those of the sources. */

@@ -59,7 +59,7 @@ it.each([
 async function incrementsWithWatch(c: SimCluster): Promise<void> {
   const increment = async (): Promise<void> => {
     const client = await connect(c, "us1");
-    for (let done = 0; done < 3; ) {
+    for (let done = 0; done < 3;) {
       const [, value] = await client.pipeline("WATCH n", "GET n");
       if ((await client.pipeline("MULTI", `SET n ${Number(value) + 1}`, "EXEC")).at(-1)) done += 1;
     }

@@ -282,7 +282,7 @@ it("listings go page by page over folders, and leave out deleted keys and the ga
     );
     await Promise.all([eu.ask("DELETE /box/c/gone"), eu.begin("/box/open")]);
     const names: string[] = [];
-    for (let token: string | undefined = ""; token !== undefined; ) {
+    for (let token: string | undefined = ""; token !== undefined;) {
       const page = await eu.ask(`GET /box?list-type=2&delimiter=/&max-keys=1&continuation-token=${token}`);
       names.push(...textsOf(page, "Key"), ...textsOf(page, "Prefix").filter(Boolean));
       [token] = textsOf(page, "NextContinuationToken");

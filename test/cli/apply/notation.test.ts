@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { beforeAll, describe, expect, test } from "vitest";
 import { canonicalText } from "../../../src/cli/apply/json-values.ts";
 import { readFile } from "../../../src/cli/apply/read-file.ts";
@@ -136,14 +136,14 @@ describe("an export", () => {
     ),
   }));
 
-  test("reads back equal, as YAML and as JSON, whatever its names and texts are", () => {
+  test("reads back equal, as YAML and as JSON, whatever its names and texts are", async () => {
     const readsBack = (generated: unknown): void => {
       const configuration = parseExact(exactText({ buckets: generated }));
       const files = { "c.yaml": yamlOf(configuration), "c.json": exactText(configuration, 2) };
       for (const [name, written] of Object.entries(files))
         expect(canonicalText(parseText(name, written).configuration), written).toBe(canonicalText(configuration));
     };
-    fc.assert(fc.property(members, readsBack), { numRuns: 1_000 });
+    await fc.assert(fc.property(members, readsBack), { numRuns: 1_000 });
   });
 
   test("of a cluster with awkward prefixes and descriptions passes --check", async () => {

@@ -1,6 +1,6 @@
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { z } from "zod";
 import { breakingChanges, narrowings } from "../../../src/cli/apply/breaking-changes.ts";
@@ -72,7 +72,7 @@ test("what the cluster's feature level doesn't have is found before the first st
   expect([2, 5, LEVEL_KNOWN].map(refusedAt)).toEqual([["buckets.b", "tables.t"], ["tables.t"], []]);
 });
 
-test("after each step, every user has only rights of the old or of the new configuration", () => {
+test("after each step, every user has only rights of the old or of the new configuration", async () => {
   const rights = fc.subarray(["read:x", "read:y", "read:z"]);
   const issuer = fc.record(
     {
@@ -104,7 +104,7 @@ test("after each step, every user has only rights of the old or of the new confi
     }
     expect(planOf(after, now, true).changes).toEqual([]);
   });
-  fc.assert(property, { numRuns: 500, seed: 1 });
+  await fc.assert(property, { numRuns: 500, seed: 1 });
 });
 
 describe("breaking changes", () => {

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { applied } from "../../../src/client/offline/apply.ts";
 import type { Op } from "../../../src/client/op.ts";
@@ -42,7 +42,7 @@ function sorted(value: unknown): unknown {
 test("a device shows after random operations what a node does, and refuses the same", async () => {
   const { node } = await served();
   let key = 0;
-  const property = fc.asyncProperty(
+  const property = fc.property(
     fc.oneof(...[ofMap, ofMap, ...Object.values(OF_TYPE)].map(requestsOf)),
     async (requests) => {
       const path = `/v1/ops/b/${key++}`;

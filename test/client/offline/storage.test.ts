@@ -1,5 +1,5 @@
 import { readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
-import { createRequire } from "node:module";
+import { DatabaseSync } from "node:sqlite";
 import { fileURLToPath } from "node:url";
 import { build } from "rolldown";
 import sqlite3 from "sqlite3";
@@ -44,10 +44,7 @@ describe("the test kit", () => {
 
   test("passes SQLite through sqlite3", () => withDriver((file) => new sqlite3.Database(file)));
 
-  test.skipIf(Number.parseInt(process.versions.node, 10) < 22)("passes node:sqlite (skipped without Node 22)", () => {
-    const { DatabaseSync } = createRequire(import.meta.url)("node:sqlite");
-    return withDriver((file) => new DatabaseSync(file));
-  });
+  test("passes node:sqlite", () => withDriver((file) => new DatabaseSync(file)));
 
   test("passes the shape of expo-sqlite, with the classes of React Native", () => {
     likeReactNative();

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { type Decision, decide, type Situation } from "../../../src/cluster/bootstrap/decision.ts";
 import type { BootstrapResponse } from "../../../src/cluster/bootstrap/messages.ts";
@@ -160,9 +160,9 @@ describe("whatever the others say", () => {
       return { ...rest, expected: EXPECTED, answers: new Map(said) };
     });
 
-  it("a node founds only if it is the first of all, and all others know of no cluster", () => {
+  it("a node founds only if it is the first of all, and all others know of no cluster", async () => {
     let [founded, joined] = [0, 0];
-    fc.assert(
+    await fc.assert(
       fc.property(situation, (some) => {
         const { self, answers, before, isAnew, objection } = some;
         const decision = decide(some);

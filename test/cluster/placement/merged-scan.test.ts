@@ -26,7 +26,7 @@ const byHash = (key: string): number => fnv1a(new TextEncoder().encode(key)) >>>
 
 async function allPages(scans: readonly Scan[], limit: number, isKept: boolean): Promise<string[][]> {
   const pages: string[][] = [];
-  for (let scan = new MergedScan(scans, undefined); ; ) {
+  for (let scan = new MergedScan(scans, undefined); ;) {
     const { entries, next } = await scan.page({ limit, maxBytes: ROOMY });
     pages.push(entries.map(([name]) => name));
     if (next === null) return pages;

@@ -62,7 +62,7 @@ export const holdersOfKey = (c: SimCluster, key: string): readonly string[] => h
 /** All pages of a listing, each asked of the next client. */
 export async function pagesOf(clients: readonly Ask[], path: string): Promise<Reply[]> {
   const pages: Reply[] = [];
-  for (let cursor = ""; ; ) {
+  for (let cursor = ""; ;) {
     const page = await present(clients[pages.length % clients.length], "there is a client")(`GET ${path}${cursor}`);
     pages.push(page);
     if (page.json.cursor === undefined) return pages;

@@ -132,7 +132,7 @@ describe("a member whose directory is an older copy", () => {
     const dirOf = (name: string): string => dirs.get(name) ?? "";
     let victim = "";
     // Only the leader that counted what is lost knows of it: on a busy machine it may be another one by then.
-    for (let isFound = false; !isFound; ) {
+    for (let isFound = false; !isFound;) {
       await until(() => leads() !== "");
       victim = NAMES.find((name) => name !== leads() && name !== "n1") ?? "";
       await end(victim);

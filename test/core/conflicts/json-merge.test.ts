@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { type DotKey, EMPTY_ROW, type Row } from "../../../crdt/index.ts";
 import { conflictsOf } from "../../../src/core/conflicts/conflict.ts";
@@ -70,8 +70,8 @@ const step = fc.oneof(
   { weight: 2, arbitrary: fc.record({ node: fc.nat(2), from: fc.nat(2) }) },
 );
 
-test("json-merge shows of each field what a register of its own would: one value, or one of several and lists it", () => {
-  fc.assert(
+test("json-merge shows of each field what a register of its own would: one value, or one of several and lists it", async () => {
+  await fc.assert(
     fc.property(fc.array(step, { minLength: 4, maxLength: 30 }), (steps) => {
       let seq = 0;
       const start = write(EMPTY_ROW, { text: '{"a":0,"b":0,"c":0}', seq: ++seq });

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { decodeRow, encodeRow, type Row } from "../../../crdt/index.ts";
 import { conflictsOf } from "../../../src/core/conflicts/conflict.ts";
@@ -19,13 +19,13 @@ const jsonRow = fc
   .array(fc.jsonValue({ maxDepth: 2 }), { minLength: 2, maxLength: 4 })
   .map((values) => rowOf(...values.map((value, i) => ({ text: JSON.stringify(value), ms: i % 2 }))));
 
-test("equal rows show equal values under every policy, in whatever order their dots came", () => {
+test("equal rows show equal values under every policy, in whatever order their dots came", async () => {
   const reversed = ({ cells, stubs }: Row): Row => ({ cells: new Map([...cells].reverse()), stubs });
   const shownOf = (one: Row, by: Policy): string => {
     const shown = project(one, by);
     return toJson(shown && shownView(shown));
   };
-  fc.assert(
+  await fc.assert(
     fc.property(fc.oneof(row, jsonRow), (one) => {
       for (const by of EVERY)
         for (const same of [reversed(one), decodeRow(encodeRow(one))]) expect(shownOf(same, by)).toBe(shownOf(one, by));

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { Command, Kind } from "../../../src/core/metadata/commands.ts";
 import type { Policy } from "../../../src/core/metadata/schemas.ts";
 import type { ControlState } from "../../../src/core/metadata/state.ts";

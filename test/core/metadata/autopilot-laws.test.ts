@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { present } from "../../../src/core/kernel/assert.ts";
 import { type Decision, faultToleranceOf, type Situation } from "../../../src/core/metadata/raft-roles.ts";
@@ -141,9 +141,9 @@ function check(situation: Situation, decision: Decision): void {
 }
 
 describe("autopilot, whatever gossip says", () => {
-  it("keeps a majority of voters that live, changes one at a time, and replaces nobody who answers", LONG, () => {
+  it("keeps a majority of voters that live, changes one at a time, and replaces nobody who answers", LONG, async () => {
     let [changes, repaired] = [0, 0];
-    fc.assert(
+    await fc.assert(
       fc.property(plan, (some) => {
         const env = planned(some);
         for (let at = 0; at < 150; at++) {
@@ -172,8 +172,8 @@ describe("autopilot, whatever gossip says", () => {
     expect(repaired).toBeGreaterThan(20);
   });
 
-  it("comes to rest, also when members are drained, removed and maintained meanwhile", LONG, () => {
-    fc.assert(
+  it("comes to rest, also when members are drained, removed and maintained meanwhile", LONG, async () => {
+    await fc.assert(
       fc.property(plan, (some) => {
         const env = planned(some);
         for (let at = 0; at < 150; at++) {
@@ -187,25 +187,29 @@ describe("autopilot, whatever gossip says", () => {
     );
   });
 
-  it("comes to the right number of living voters, spread over the regions, once gossip tells the truth", LONG, () => {
-    fc.assert(
-      fc.property(plan, (some) => {
-        const env = planned({ ...some, orders: [] });
-        for (let at = 0; at < 150; at++) {
-          disturb(env, { ...some, orders: [] }, at);
-          env.step();
-        }
-        env.settle(1_000);
-        const { state } = env.cluster;
-        const living = [...state.members.keys()].filter((id) => env.isAlive(id));
-        const target = votersFor(state.members.size, some.votersMax);
-        expect(env.voters).toEqual(votersWanted(state));
-        if (living.length < target) return;
-        expect(env.voters.filter((id) => env.isAlive(id))).toHaveLength(target);
-        const regions = new Set(living.map((id) => state.members.get(id)?.region)).size;
-        expect(new Set(env.voters.map((id) => state.members.get(id)?.region)).size).toBe(Math.min(regions, target));
-      }),
-      { numRuns: Number(process.env.LAW_RUNS ?? 60) },
-    );
-  });
+  it(
+    "comes to the right number of living voters, spread over the regions, once gossip tells the truth",
+    LONG,
+    async () => {
+      await fc.assert(
+        fc.property(plan, (some) => {
+          const env = planned({ ...some, orders: [] });
+          for (let at = 0; at < 150; at++) {
+            disturb(env, { ...some, orders: [] }, at);
+            env.step();
+          }
+          env.settle(1_000);
+          const { state } = env.cluster;
+          const living = [...state.members.keys()].filter((id) => env.isAlive(id));
+          const target = votersFor(state.members.size, some.votersMax);
+          expect(env.voters).toEqual(votersWanted(state));
+          if (living.length < target) return;
+          expect(env.voters.filter((id) => env.isAlive(id))).toHaveLength(target);
+          const regions = new Set(living.map((id) => state.members.get(id)?.region)).size;
+          expect(new Set(env.voters.map((id) => state.members.get(id)?.region)).size).toBe(Math.min(regions, target));
+        }),
+        { numRuns: Number(process.env.LAW_RUNS ?? 60) },
+      );
+    },
+  );
 });

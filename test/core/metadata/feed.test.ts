@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { replay } from "../../../src/core/metadata/diff.ts";
 import { type Tree, viewOf } from "../../../src/core/metadata/view.ts";
@@ -117,14 +117,14 @@ describe("the feed of versions", () => {
     expect(FEED_CHANGES_MAX).toBeGreaterThan(FEED_EVENTS_MAX * 7);
   });
 
-  it("every watcher has each version once, in order, across reconnects to nodes that are ahead or behind", () => {
+  it("every watcher has each version once, in order, across reconnects to nodes that are ahead or behind", async () => {
     const hops = fc.array(fc.record({ node: fc.nat(2), heard: fc.nat(9) }), {
       minLength: 1,
       maxLength: 60,
       size: "max",
     });
-    fc.assert(
-      fc.property(history, fc.infiniteStream(fc.nat(2)), hops, (some, progress, reconnects) => {
+    await fc.assert(
+      fc.property(history, fc.iterator(fc.nat(2)), hops, (some, progress, reconnects) => {
         const { moments } = lived(some);
         const changes = moments.filter(({ before, after }) => after !== before);
         // Three nodes that apply the same log, each at its own pace; the last one is brought up by snapshots now and then.

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { equalBytes } from "../../../src/core/kernel/bytes.ts";
 import { apply, RECENT_MAX, UNFOUNDED } from "../../../src/core/metadata/apply.ts";
@@ -24,7 +24,7 @@ const RUNS = { numRuns: Number(process.env.LAW_RUNS ?? 80) };
 const hold = (
   claim: (moments: readonly Moment[], lived: ReturnType<typeof import("./arbitraries.ts").lived>) => void,
   runs = RUNS,
-): void =>
+): Promise<void> =>
   fc.assert(
     fc.property(history, (some) => {
       const all = lived(some);
@@ -34,8 +34,8 @@ const hold = (
   );
 
 describe("laws of the control state, over random logs", () => {
-  it("in which every kind of command is applied, and refused", () => {
-    const moments = fc.sample(history, { numRuns: 600, seed: 1 }).flatMap((some) => lived(some).moments);
+  it("in which every kind of command is applied, and refused", async () => {
+    const moments = (await fc.sample(history, { numRuns: 600, seed: 1 })).flatMap((some) => lived(some).moments);
     const kinds = (ok: boolean): string[] =>
       [...new Set(moments.filter(({ result }) => result.ok === ok).map(({ command }) => command.kind))].sort();
     const all = commandSchema.options.map(({ shape }) => shape.kind.value).filter((kind) => kind !== "finalize");
@@ -43,8 +43,8 @@ describe("laws of the control state, over random logs", () => {
     expect(kinds(false)).toEqual(all.filter((kind) => kind !== "init").sort());
   });
 
-  it("who applies the same commands has the same state and hash, and gives the same answers, also from a snapshot on", () => {
-    fc.assert(
+  it("who applies the same commands has the same state and hash, and gives the same answers, also from a snapshot on", async () => {
+    await fc.assert(
       fc.property(history, fc.nat(), (some, cut) => {
         const { moments, cluster } = lived(some);
         const machines = [new ControlMachine(sha256), new ControlMachine(sha256)] as const;
@@ -149,9 +149,9 @@ describe("laws of the control state, over random logs", () => {
       { numRuns: RUNS.numRuns * 5 },
     ));
 
-  it("a token opens the door as often as it says, however often and in whatever order its joins are in the log", () => {
+  it("a token opens the door as often as it says, however often and in whatever order its joins are in the log", async () => {
     const joins = fc.array(fc.integer({ min: 0, max: 7 }), { minLength: 1, maxLength: 40 });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.integer({ min: 1, max: 4 }), joins, (uses, order) => {
         const cluster = new Cluster("eu");
         const hash = hashOfText("door");

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { present } from "../../../src/core/kernel/assert.ts";
 import { utf8 } from "../../../src/core/kernel/bytes.ts";
@@ -265,9 +265,9 @@ const doing = fc.oneof(
 );
 
 describe("what a control machine shows", () => {
-  it("is the newest that it had by any way; watchers have no version twice and no older one", () => {
+  it("is the newest that it had by any way; watchers have no version twice and no older one", async () => {
     const told = { events: 0, resets: 0, behind: 0 };
-    fc.assert(
+    await fc.assert(
       fc.property(history, fc.array(doing, { maxLength: 80, size: "max" }), (some, deeds) => {
         const { moments } = lived(some);
         const controls = [UNFOUNDED];

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { levelNeeded } from "../../../src/core/metadata/commands.ts";
 import type { HomeSettings } from "../../../src/core/metadata/homes.ts";
@@ -119,7 +119,7 @@ describe("a member that is silent for days", () => {
 });
 
 describe("whoever dies, and for however long", () => {
-  it("nobody living is removed, and nobody at all while a region, a majority or too many copies are gone", () => {
+  it("nobody living is removed, and nobody at all while a region, a majority or too many copies are gone", async () => {
     let removals = 0;
     const region = fc.constantFrom("eu", "us", "ap");
     const death = fc.record({ who: fc.nat(8), days: fc.constantFrom(0, 3, 10) });
@@ -128,7 +128,7 @@ describe("whoever dies, and for however long", () => {
       deaths: fc.array(death, { maxLength: 6 }),
       heals: fc.array(fc.nat(8), { maxLength: 2 }),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(plan, ({ regions, deaths, heals }) => {
         const some = env(regions);
         const check = (): void => {

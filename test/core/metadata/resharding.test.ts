@@ -67,7 +67,7 @@ it("a resharding needs feature level 4, room for its pins, and room on the disks
     levelNeeded({ kind: "change-holders", steps: [{ cause: "load" }] }),
   ]).toEqual([4, 4]);
   const t = begun();
-  for (const all = named("a".repeat(60), PINS_MAX); all.length > 0; ) lead(t, "pin", all.splice(0, PINS_AT_ONCE));
+  for (const all = named("a".repeat(60), PINS_MAX); all.length > 0;) lead(t, "pin", all.splice(0, PINS_AT_ONCE));
   expect(() => lead(t, "pin", ["a"])).toThrow(`at most ${PINS_MAX}`);
   const withFree = (gib: number): string | null => {
     const one = withHome();

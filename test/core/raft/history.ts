@@ -30,7 +30,7 @@ function relevant(operations: readonly Operation[]): Operation[] {
   const seen = new Set(known.filter(({ kind }) => kind !== "write").map((op) => op.seen));
   const open = operations.filter((op) => !isAnswered(op) && op.kind !== "read");
   const kept = new Set<Operation>();
-  for (let before = -1; before !== kept.size; ) {
+  for (let before = -1; before !== kept.size;) {
     before = kept.size;
     for (const op of open) {
       if (kept.has(op) || !seen.has(op.value)) continue;

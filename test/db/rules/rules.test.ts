@@ -70,7 +70,7 @@ describe.each([0, 2])("with %i shards", (shards) => {
     const own = KEYS.filter((key) => !key.startsWith("!"));
     const paged = async (path: string, names: (page: Json) => string[]): Promise<string[]> => {
       const all: string[] = [];
-      for (let cursor: string | undefined = ""; cursor !== undefined; ) {
+      for (let cursor: string | undefined = ""; cursor !== undefined;) {
         const page: Json = await shop.json(token, "GET", `${path}${cursor && `&cursor=${cursor}`}`);
         all.push(...names(page));
         cursor = page.cursor;

@@ -31,7 +31,7 @@ async function store(node: Node, records: Readonly<Record<string, unknown>>, buc
 async function scan(node: Node, request: string, schema?: unknown): Promise<[string[], number]> {
   const found: string[] = [];
   let checked = 0;
-  for (let cursor = ""; ; ) {
+  for (let cursor = ""; ;) {
     const page = await ask(node, request + cursor, schema);
     expect(page.status, page.detail).toBe(200);
     found.push(...page.items.map(({ bucket, key }: Json) => `${bucket}/${key}`));

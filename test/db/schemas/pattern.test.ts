@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test, vi } from "vitest";
 import { Pattern } from "../../../src/db/schemas/pattern.ts";
 import { stepsCounted } from "../../../src/runtime/async/counted-work.ts";
@@ -25,8 +25,8 @@ const { choice } = fc.letrec<{ choice: string; term: string }>((tie) => ({
 }));
 const text = fc.string({ unit: fc.constantFrom(..."aab1 \n.(]|äÄ😀"), maxLength: 5 });
 
-test("a pattern matches what it matches in JavaScript", () => {
-  fc.assert(
+test("a pattern matches what it matches in JavaScript", async () => {
+  await fc.assert(
     fc.property(choice, fc.boolean(), fc.array(text, { minLength: 8 }), (inner, isWhole, samples) => {
       const source = isWhole ? `^(?<all>${inner})$` : inner;
       // Unless it is made to skip whole characters, V8 also tries assertions inside a surrogate pair.

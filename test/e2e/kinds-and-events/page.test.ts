@@ -1,5 +1,4 @@
 import { expect, it } from "vitest";
-import { groupBy } from "../../../src/core/kernel/group-by.ts";
 import { type Cell, type Cells, EVENT_NAMES, EVENTS } from "../../core/metadata/kinds-and-events/cells.ts";
 import { FIELDS } from "../../core/metadata/kinds-and-events/fields.ts";
 import { DATA } from "./kinds.ts";
@@ -28,7 +27,7 @@ function page(): string {
   };
   const tableOf = (rows: readonly Row[]): string => {
     // Kinds that fare alike share a line.
-    const alike = groupBy(rows, ({ cells }) => EVENT_NAMES.map((event) => textOf(cells[event])).join(" | "));
+    const alike = Map.groupBy(rows, ({ cells }) => EVENT_NAMES.map((event) => textOf(cells[event])).join(" | "));
     const lines = [...alike].map(
       ([cells, some]) => `| ${[...new Set(some.map(({ name }) => name))].join("; ")} | ${cells} |`,
     );

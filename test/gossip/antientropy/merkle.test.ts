@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { addDigest, readSum } from "../../../crdt/index.ts";
 import { childSums, differingChildren, FAN_OUT, type LeafSums } from "../../../gossip/antientropy/merkle.ts";
@@ -25,8 +25,8 @@ function descend(mine: LeafSums, theirs: LeafSums): number[] {
 
 describe("Merkle descent", () => {
   for (const count of [1, 31, 32, 33, 1024])
-    it(`finds exactly the leaves that differ, of ${count}`, () => {
-      fc.assert(
+    it(`finds exactly the leaves that differ, of ${count}`, async () => {
+      await fc.assert(
         fc.property(digests(count), fc.uniqueArray(fc.nat(count - 1), { maxLength: 8 }), (leaves, changed) => {
           const other = leaves.map((leaf, i) => (changed.includes(i) ? leaf.map((byte) => byte ^ 1) : leaf));
           expect(descend(tree(leaves), tree(other))).toEqual([...changed].sort((a, b) => a - b));
@@ -35,8 +35,8 @@ describe("Merkle descent", () => {
       );
     });
 
-  it("gives an inner node the sum of the leaves under it", () => {
-    fc.assert(
+  it("gives an inner node the sum of the leaves under it", async () => {
+    await fc.assert(
       fc.property(digests(1024), (leaves) => {
         const top = childSums(tree(leaves), 0, 0);
         const sum = new Uint32Array(4);

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { Discovery, type DiscoveryEffect, type DiscoveryEvent, SEEDS_MAX } from "../../../gossip/discovery/machine.ts";
 import type { Endpoint } from "../../../gossip/wire/address.ts";
@@ -220,12 +220,12 @@ describe("the list of seeds", () => {
     expect(pick([...many].reverse())).toEqual(picked);
   });
 
-  it("whatever comes, it stays bounded, and no source is ever given up", () => {
+  it("whatever comes, it stays bounded, and no source is ever given up", async () => {
     const act = fc.oneof(
       fc.record({ kind: fc.constant("found" as const), named: fc.array(fc.nat(300), { maxLength: 100 }) }),
       fc.record({ kind: fc.constant("failed" as const), reason: fc.constantFrom("a", "b") }),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(act, { maxLength: 60 }), fc.nat(), (acts, seed) => {
         const finding = new Finding({ sources: 3, rng: seededRng(seed) });
         for (const one of acts) {

@@ -78,7 +78,7 @@ export class DnsServer {
     this.#tcp.on("connection", (socket) => {
       socket.on("error", () => socket.destroy());
       let held = Buffer.alloc(0);
-      socket.on("data", (bytes) => {
+      socket.on("data", (bytes: Buffer) => {
         held = Buffer.concat([held, bytes]);
         if (held.length < 2 || held.length < 2 + held.readUInt16BE(0)) return;
         const answer = this.#answer(held.subarray(2, 2 + held.readUInt16BE(0)), "tcp");

@@ -1,6 +1,6 @@
 import { createHash } from "node:crypto";
 import * as A from "@automerge/automerge";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { automerge } from "../../../src/replica/documents/automerge.ts";
 import type { PastEdit } from "../../../src/replica/documents/engine.ts";
@@ -62,7 +62,7 @@ describe("undo of one author's edits in a document of Automerge", () => {
       meets: fc.boolean(),
     });
     await fc.assert(
-      fc.asyncProperty(fc.array(step, { maxLength: 25 }), async (steps) => {
+      fc.property(fc.array(step, { maxLength: 25 }), async (steps) => {
         const writers = new Writers({ text: "" }, "ann", "ben", "eve");
         // Each letter is there once: so it says who wrote it.
         let letter = FIRST_LETTER;

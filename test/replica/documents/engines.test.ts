@@ -1,6 +1,6 @@
 import { createHash } from "node:crypto";
 import * as A from "@automerge/automerge";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import * as Y from "yjs";
 import { isWellFormed } from "../../../src/core/kernel/bytes.ts";
@@ -34,9 +34,9 @@ async function rewritten(doc: Y.Doc, text: string): Promise<Uint8Array> {
 }
 
 describe("a text put in the place of another", () => {
-  it("changes only what differs, by whole characters", () => {
+  it("changes only what differs, by whole characters", async () => {
     const text = fc.array(fc.constantFrom("a", "b ", "word", "\n", "👍", "👎", "é", ". "), { maxLength: 60 });
-    fc.assert(
+    await fc.assert(
       fc.property(text, text, (one, two) => {
         const [before, after] = [one.join(""), two.join("")];
         let made = before;

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { nearestName } from "../../../src/runtime/config/resolve.ts";
 import { formatDuration, formatSize, parseDurationMs, parseSizeBytes } from "../../../src/runtime/config/units.ts";
@@ -24,8 +24,8 @@ describe("durations", () => {
     },
   );
 
-  test("what is shown reads back as the same number", () => {
-    fc.assert(
+  test("what is shown reads back as the same number", async () => {
+    await fc.assert(
       fc.property(fc.nat({ max: 10 ** 12 }), (ms) => {
         expect(parseDurationMs(formatDuration(ms))).toBe(ms);
       }),
@@ -52,8 +52,8 @@ describe("sizes", () => {
     },
   );
 
-  test("what is shown reads back as the same number", () => {
-    fc.assert(
+  test("what is shown reads back as the same number", async () => {
+    await fc.assert(
       fc.property(fc.nat({ max: 10 ** 14 }), (bytes) => {
         expect(parseSizeBytes(formatSize(bytes))).toBe(bytes);
       }),

@@ -16,7 +16,7 @@ async function connected(): Promise<{ readonly client: Socket; readonly served: 
 test("a client that reads late gets all texts in order, also the one that fitted only in part", async () => {
   const { client, served } = await connected();
   const sent: string[] = [];
-  for (let refused = 0; refused < 3; ) {
+  for (let refused = 0; refused < 3;) {
     const next = `${sent.length} ${"é€".repeat(1_111)}\n`;
     sent.push(next);
     if (!writeText(served, next, "utf8")) refused += 1;

@@ -1,6 +1,6 @@
 import { connect } from "node:net";
 import { setTimeout } from "node:timers/promises";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { toHex, utf8 } from "../../../src/core/kernel/bytes.ts";
 import type { BufferedHandler, HttpHandler, Listener, Log } from "../../../src/runtime/env/env.ts";
@@ -64,7 +64,7 @@ function ask({ local }: Listener, ...pieces: readonly Buffer[]): Promise<string>
       }
       socket.end(pieces.at(-1) ?? "");
     });
-    socket.on("data", (part) => parts.push(part));
+    socket.on("data", (part: Buffer) => parts.push(part));
     socket.on("error", () => {}); // `close` follows
     socket.on("close", () => {
       const text = Buffer.concat(parts).toString("latin1");
@@ -127,7 +127,7 @@ const request = fc
 
 test("what came in one piece means to the reader of whole requests what it means to Node's server", async () => {
   await fc.assert(
-    fc.asyncProperty(request, async (bytes) => {
+    fc.property(request, async (bytes) => {
       const [expected, found] = await Promise.all([ask(nodes, bytes), ask(both, bytes)]);
       expect(found).toBe(expected);
     }),
@@ -161,7 +161,7 @@ const conversation = fc
 test("each request on a connection gets its answer, in turn, however they are cut", async () => {
   readWhole = 0;
   await fc.assert(
-    fc.asyncProperty(conversation, async (pieces) => {
+    fc.property(conversation, async (pieces) => {
       const [expected, found] = await Promise.all([ask(nodes, ...pieces), ask(both, ...pieces)]);
       expect(found).toBe(expected);
     }),

@@ -357,7 +357,7 @@ test("events keep their order and their bytes across full batches, also one that
   writer.flush();
   const found: unknown[] = [];
   for (const batch of batches)
-    for (const event = new BatchReader(batch); event.next(); )
+    for (const event = new BatchReader(batch); event.next();)
       found.push([event.id, event.words(), sent[event.id]?.equals(event.bytes())]);
   expect(found).toEqual(sent.map((_, id) => [id, [id, 65_536], true]));
 });

@@ -3,7 +3,7 @@ import { makeRealEnv as makeFromSource } from "../../../src/runtime/env/real/env
 
 // The real Env for tests of the HTTP listener, with or without a socket thread.
 
-// Node 20 can't start a worker from TypeScript.
+// This module starts a worker from a compiled file.
 const COMPILED = new URL("../../../dist/src/runtime/env/real/env.js", import.meta.url).href;
 
 /** Makes Envs in which each listener has a socket thread. */

@@ -1,11 +1,11 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { InputError } from "../../../src/core/kernel/assert.ts";
 import { encodeFrame, FrameReader, MAX_FRAME_BYTES } from "../../../src/runtime/transport/frames.ts";
 
 describe("frames of the peer port", () => {
-  it("come out as they went in, however the stream is cut into pieces", () => {
-    fc.assert(
+  it("come out as they went in, however the stream is cut into pieces", async () => {
+    await fc.assert(
       fc.property(
         fc.array(fc.uint8Array({ maxLength: 300, size: "max" }), { maxLength: 6 }),
         fc.array(fc.integer({ min: 1, max: 70 })),
@@ -32,8 +32,8 @@ describe("frames of the peer port", () => {
     expect(() => reader.push(head)).toThrow(InputError);
   });
 
-  it("turns any bytes into frames or an InputError", () => {
-    fc.assert(
+  it("turns any bytes into frames or an InputError", async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 400, size: "max" }), (bytes) => {
         const reader = new FrameReader();
         try {

@@ -150,7 +150,7 @@ interface Page {
 async function read(c: SimCluster, all: readonly Running[], into: "atRest" | "afterExpiry"): Promise<void> {
   for (const node of NAMES) {
     const listed = new Map<string, Page["items"][number]>();
-    for (let cursor: Page["cursor"] = ""; typeof cursor === "string"; ) {
+    for (let cursor: Page["cursor"] = ""; typeof cursor === "string";) {
       const page = (await c.getJson(node, `/v1/kv/b?values&limit=1000${cursor && `&cursor=${cursor}`}`)) as Page;
       for (const item of page.items) listed.set(item.key, item);
       ({ cursor } = page);

@@ -1,5 +1,4 @@
 import { present } from "../../../src/core/kernel/assert.ts";
-import { groupBy } from "../../../src/core/kernel/group-by.ts";
 import { type Case, hasLoss, NAMES, nameOf, nameOfEvent, nameOfSteps, requestChoices, type Schedule } from "./cases.ts";
 import { type History, PERMUTATIONS } from "./histories.ts";
 import { SUBJECTS } from "./subjects.ts";
@@ -59,7 +58,7 @@ function batchOf(cases: readonly Case[], names: readonly string[]): Batch {
 }
 
 const bySchedule = (cases: readonly Case[]): Case[][] => [
-  ...groupBy(cases, ({ schedule }) => nameOfSchedule(schedule)).values(),
+  ...Map.groupBy(cases, ({ schedule }) => nameOfSchedule(schedule)).values(),
 ];
 
 export function batchesOf(histories: readonly History[], size: Size): Batch[] {
@@ -88,6 +87,6 @@ export function batchesNamed(histories: readonly History[], names: readonly stri
         }
     throw new Error(`the enumeration has no case "${name}"`);
   });
-  const groups = groupBy(named, ({ schedule }) => `${nameOfSchedule(schedule)} ${schedule.names}`);
+  const groups = Map.groupBy(named, ({ schedule }) => `${nameOfSchedule(schedule)} ${schedule.names}`);
   return [...groups.values()].map((cases) => batchOf(cases, cases[0]?.schedule.names ?? NAMES));
 }

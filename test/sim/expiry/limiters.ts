@@ -94,7 +94,7 @@ class Traffic {
 
   async faults(): Promise<void> {
     const [c, rng] = [this.#c, this.#rng];
-    for (let pauseMs = rng.below(TRAFFIC_MS); c.kernel.nowMs + pauseMs < this.#untilMs; ) {
+    for (let pauseMs = rng.below(TRAFFIC_MS); c.kernel.nowMs + pauseMs < this.#untilMs;) {
       await c.kernel.sleep(pauseMs);
       const node = pick(c.names, rng);
       const fromMs = await (rng.below(3) === 0 ? this.#restart(node) : this.#partition(node));

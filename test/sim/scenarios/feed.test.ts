@@ -30,7 +30,7 @@ async function firstEvents(
   const { body } = await c.request("us", { method: "GET", headers: {}, ...ask });
   const reader = body?.getReader();
   const over = c.kernel.sleep(1_000).then(() => null);
-  for (let text = ""; ; ) {
+  for (let text = ""; ;) {
     const next = await Promise.race([reader?.read(), over]);
     if (!next || next.done) {
       void reader?.cancel().catch(() => {}); // it ended by itself

@@ -57,7 +57,7 @@ const valuesOf = ({ places }: Conflict): string[] =>
 /** Settles all, page by page. */
 async function settleAll(cluster: SimCluster, node: string): Promise<Bulk["settled"]> {
   const settled: Bulk["settled"][number][] = [];
-  for (let cursor: string | undefined = ""; cursor !== undefined; ) {
+  for (let cursor: string | undefined = ""; cursor !== undefined;) {
     const path = `/v1/conflicts/resolve?bucket=${BUCKET}&limit=25${cursor === "" ? "" : `&cursor=${cursor}`}`;
     const page = (await post(cluster, node, path, { take: { region: "eu" }, reason: "eu leads" })) as Bulk;
     expect(page.left).toEqual([]);

@@ -61,12 +61,6 @@ export const STARTUP_ERRORS: ErrorSubject = {
           remedy: "Run that version, or a later version.",
         },
         {
-          type: "no-sqlite",
-          status: [],
-          cause: "There is no SQLite build for this machine.",
-          remedy: "Use Node.js 22.13 or later, which includes SQLite.",
-        },
-        {
           type: "raft-exists",
           status: [],
           cause: "The data directory already belongs to a cluster.",

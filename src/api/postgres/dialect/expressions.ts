@@ -174,7 +174,7 @@ export abstract class Expressions extends Operators {
     if (draft.isWord(this.at, "distinct", "all") && !draft.isSymbol(this.at + 1, ",")) this.at += 1;
     const args: Term[] = [];
     const texts: [number, number][] = [];
-    for (let begin = open + 1; begin < close; ) {
+    for (let begin = open + 1; begin < close;) {
       const next = this.nextComma(begin, close);
       args.push(...this.list(next, scope).slice(0, 1));
       texts.push([begin, next]);

@@ -323,7 +323,7 @@ export function itemsOf(list: string): (string | null)[] {
   const items: (string | null)[] = [];
   // Only one part of the pattern can match a space. Otherwise a long run of spaces would take cubic time.
   const item = /(?:\s*"((?:[^"\\]|\\[\s\S])*)"\s*|([^",{}\\]+))(,|$)/y;
-  for (let isLast = false; !isLast; ) {
+  for (let isLast = false; !isLast;) {
     const match = item.exec(inside);
     if (!match) throw wrong;
     const [, quotedItem, plain = "", end] = match;

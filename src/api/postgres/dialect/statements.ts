@@ -118,7 +118,7 @@ export class Statements extends Sources {
       this.at += 1;
       const first = this.list(close, outer);
       let columns: readonly Named[] = first.map(({ kind, type }, i) => ({ name: `column${i + 1}`, kind, type }));
-      for (this.at = close + 1; draft.isSymbol(this.at, ",") && draft.isSymbol(this.at + 1, "(") && this.at < end; ) {
+      for (this.at = close + 1; draft.isSymbol(this.at, ",") && draft.isSymbol(this.at + 1, "(") && this.at < end;) {
         const stop = Math.min(draft.closes(this.at + 1), end);
         this.at += 2;
         columns = merged(columns, this.list(stop, outer));

@@ -1,4 +1,3 @@
-import { groupBy } from "../../../core/kernel/group-by.ts";
 import { problemOf } from "../../../db/api.ts";
 import type { BufferedResponse } from "../../../runtime/env/env.ts";
 import { Mutex } from "../../../storage/mutex.ts";
@@ -40,7 +39,7 @@ export async function deleteObjects(exchange: RequestContext): Promise<BufferedR
   const elements = document.all("Object");
   if (elements.length < 1 || elements.length > DELETES_MAX) throw malformed(`name 1 to ${DELETES_MAX} objects`);
   const items = elements.map(itemOf);
-  const keys = groupBy(items, ({ named }) => named.Key).entries();
+  const keys = Map.groupBy(items, ({ named }) => named.Key).entries();
   // Each key starts in its own turn of the event loop, because its record may be large.
   const turns = new Mutex();
   const work = async (): Promise<void> => {

@@ -1,7 +1,6 @@
 import { z } from "zod";
 import type { Cell, Row } from "../../../../crdt/index.ts";
 import { later } from "../../../core/conflicts/orderings.ts";
-import { groupBy } from "../../../core/kernel/group-by.ts";
 import type { PlainOp } from "../../../db/api.ts";
 import { type BucketSettings, MERGES } from "../settings/bucket-settings.ts";
 import { assign } from "./layout.ts";
@@ -37,7 +36,7 @@ function jsonIn({ content }: Cell): unknown {
 
 /** Null if the record does not describe a bucket. */
 export function bucketIn(name: string, row: Row): Bucket | null {
-  const fields = groupBy(
+  const fields = Map.groupBy(
     [...row.cells.values()].sort((a, b) => later(b, a)),
     ({ path }) => path[0] ?? "",
   );

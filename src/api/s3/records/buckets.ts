@@ -169,7 +169,7 @@ export class Buckets {
 
 /** The first record with client data, which excludes the gateway's own records and orphaned annotations. */
 async function firstRowIn(records: Records, bucket: string): Promise<Row | null> {
-  for (let after: string | undefined; ; ) {
+  for (let after: string | undefined; ;) {
     const {
       rows: [first],
       next,

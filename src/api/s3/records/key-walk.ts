@@ -36,7 +36,7 @@ export async function* walk(
   const { records } = storage;
   let lastFolder = folderOf(scope.after, scope);
   let after: string | null = lastFolder === null ? scope.after : lastFolder + MAX_CHARACTER;
-  for (let limit = Math.min(expected, scope.delimiter === "" ? PAGE_MAX : 16); after !== null; ) {
+  for (let limit = Math.min(expected, scope.delimiter === "" ? PAGE_MAX : 16); after !== null;) {
     const { rows, next } = await records.page(scope.bucket, scope.prefix, after || undefined, limit);
     [after, limit] = [next?.key ?? null, Math.min(2 * limit, PAGE_MAX)];
     for (const { key, row } of rows) {

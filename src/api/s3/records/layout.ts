@@ -2,7 +2,6 @@ import { z } from "zod";
 import type { Cell, Row } from "../../../../crdt/index.ts";
 import { later } from "../../../core/conflicts/orderings.ts";
 import { compareText, utf8 } from "../../../core/kernel/bytes.ts";
-import { groupBy } from "../../../core/kernel/group-by.ts";
 import type { PlainOp } from "../../../db/api.ts";
 import {
   annotatedBy,
@@ -116,8 +115,8 @@ export function versionsIn(row: Row): Version[] {
     const manifest = cell.path.length <= 1 && WORD.test(cell.path[0] ?? "") ? manifestOf(cell) : null;
     return manifest ? [{ cell, manifest }] : [];
   });
-  const fields = [...groupBy(manifests, ({ cell }) => cell.path[0] ?? "")].map(([field, all]) => {
-    const siblings = groupBy(
+  const fields = [...Map.groupBy(manifests, ({ cell }) => cell.path[0] ?? "")].map(([field, all]) => {
+    const siblings = Map.groupBy(
       all.sort((a, b) => later(b.cell, a.cell)),
       ({ manifest }) => manifest.id,
     );
@@ -141,7 +140,7 @@ export const hasOnlyAnnotations = ({ cells }: Row): boolean => [...cells.values(
 /** Attaches annotations to their versions. Orphaned annotations go to the oldest version, so that they are removed with it. */
 function withAnnotations(versions: readonly Version[], row: Row): Version[] {
   const ids = new Set<string | undefined>(versions.map(({ id }) => id));
-  const byId = groupBy([...row.cells.values()].filter(isAnnotation), ({ path }) => {
+  const byId = Map.groupBy([...row.cells.values()].filter(isAnnotation), ({ path }) => {
     const id = annotatedBy(path[0]);
     return ids.has(id) ? id : versions.at(-1)?.id;
   });

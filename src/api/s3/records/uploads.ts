@@ -125,7 +125,7 @@ export class Uploads {
     maxParts = Number.POSITIVE_INFINITY,
   ): Promise<Map<number, Version[]>> {
     const parts = new Map<number, Version[]>();
-    for (let from: string | undefined = keyOfPart(id, after); from !== undefined && parts.size < maxParts; ) {
+    for (let from: string | undefined = keyOfPart(id, after); from !== undefined && parts.size < maxParts;) {
       const limit = Math.min(maxParts - parts.size, PARTS_AT_ONCE);
       const { rows, next }: RowPage = await this.#storage.records.page(bucket, partsOf(id), from, limit);
       for (const { key, row } of rows) {
@@ -157,7 +157,7 @@ export class Uploads {
   /** Parts that this misses expire on their own. */
   async #removeParts(writer: Writer, bucket: string, { id }: Upload): Promise<void> {
     const { records } = this.#storage;
-    for (let after: string | undefined; ; ) {
+    for (let after: string | undefined; ;) {
       const { rows, next } = await records.page(bucket, partsOf(id), after);
       await Promise.all(
         rows.map(({ key }) => this.#storage.write(writer, { change: { bucket, key, ops: REMOVE_ALL }, reach: "node" })),

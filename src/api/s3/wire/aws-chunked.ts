@@ -18,7 +18,7 @@ export async function* unframed(
   trailers: Map<string, string>,
 ): AsyncGenerator<Uint8Array> {
   const input = new Input(source);
-  for (let size = -1; size !== 0; ) {
+  for (let size = -1; size !== 0;) {
     const line = await input.line();
     if (line === null) throw bodyIncomplete();
     const [, digits, signature = ""] = /^([0-9a-fA-F]{1,9})(?:;chunk-signature=(\w+))?$/.exec(line) ?? [];
@@ -83,7 +83,7 @@ class Input {
   }
 
   async *take(size: number): AsyncGenerator<Uint8Array> {
-    for (let left = size; left > 0; ) {
+    for (let left = size; left > 0;) {
       if (!(await this.#fill())) throw bodyIncomplete();
       const part = this.#consume(left);
       left -= part.length;

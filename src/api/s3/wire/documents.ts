@@ -1,5 +1,4 @@
 import { z } from "zod";
-import { groupBy } from "../../../core/kernel/group-by.ts";
 import { type Element, malformed } from "./xml.ts";
 
 // Parses the XML documents of S3 settings with a schema. A schema's output is valid input for the same schema, and keeps the XML element
@@ -24,7 +23,7 @@ export const flag: z.ZodType<boolean> = z.union([z.boolean(), z.stringbool({ tru
 
 function plainOf({ children, text }: Element): unknown {
   if (children.length === 0) return text;
-  const byName = [...groupBy(children, ({ name }) => name)];
+  const byName = [...Map.groupBy(children, ({ name }) => name)];
   return Object.fromEntries(
     byName.map(([name, all]) => [name, all.length === 1 ? plainOf(all[0] as Element) : all.map(plainOf)]),
   );

@@ -50,7 +50,7 @@ export async function readForm(source: AsyncIterator<Uint8Array>, contentType: s
     while (!(await source.next()).done);
   }
   await textUpTo(delimiter);
-  for (const fields = new Map<string, string>(); ; ) {
+  for (const fields = new Map<string, string>(); ;) {
     const head = await textUpTo(HEAD_END);
     const name = parameterIn(head, "name")?.toLowerCase();
     if (name === undefined || fields.has(name)) throw malformed("each field needs a unique name");

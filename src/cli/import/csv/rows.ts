@@ -3,7 +3,7 @@ import { pipeline, Readable } from "node:stream";
 import { CsvError, type Options, parse } from "csv-parse";
 import { parse as parseText } from "csv-parse/sync";
 import { CliError, EXIT } from "../../framework/exit.ts";
-import { utf8Of, windowsText } from "../encoding.ts";
+import { utf8Of } from "../encoding.ts";
 import { lineBlocks } from "../lines.ts";
 
 // Splits a CSV file into rows of cells.
@@ -129,7 +129,8 @@ export async function findNotUtf8(open: Reopened): Promise<NotUtf8 | null> {
     for (let from = 0; from < bytes.length; line++) {
       const end = bytes.indexOf(10, from) + 1 || bytes.length;
       const lineBytes = bytes.subarray(from, end);
-      if (!isUtf8(lineBytes)) return { line, text: windowsText(lineBytes).trim(), otherLine };
+      if (!isUtf8(lineBytes))
+        return { line, text: new TextDecoder("windows-1252").decode(lineBytes).trim(), otherLine };
       if (!isAscii(lineBytes)) otherLine ??= line;
       from = end;
     }

@@ -25,7 +25,7 @@ export async function storeFile({ sql }: Database, storeId: number, upload: stri
 export function storedFile({ sql }: Database, storeId: number, upload: string, size: number): FileBytes {
   const read = async (from: number, to: number): Promise<ArrayBuffer> => {
     const bytes = new Uint8Array(Math.max(0, to - from));
-    for (let at = from; at < to; ) {
+    for (let at = from; at < to;) {
       const n = Math.floor(at / PIECE_BYTES);
       const [row] = await sql<{ bytes: ArrayLike<number> }>(
         "SELECT bytes FROM pieces WHERE copy = ? AND upload = ? AND n = ?",

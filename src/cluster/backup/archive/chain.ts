@@ -244,7 +244,7 @@ function follow(
   const segments = segmentsOf(manifests, partition, base, begin, end);
   // Logs from before the rows come last, so that a restore needs their files only for changes that no later log has.
   let open = [...segments.filter(({ first }) => first >= base), ...segments.filter(({ first }) => first < base)];
-  for (let left = -1; left !== open.length; ) {
+  for (let left = -1; left !== open.length;) {
     left = open.length;
     open = open.filter(({ first, last, from, to }) => {
       const missing = to.missingFrom(have);

@@ -239,7 +239,7 @@ class Backup {
   }
 
   async #addRows(parts: readonly Part[], wanted: readonly Part[]): Promise<void> {
-    for (let left = wanted.map(({ id }) => id); left.length > 0; ) {
+    for (let left = wanted.map(({ id }) => id); left.length > 0;) {
       const snapshot = await this.#options.data.snapshot(left);
       try {
         await this.#readSnapshot(snapshot);
@@ -272,7 +272,7 @@ class Backup {
   }
 
   async #addLogOf(partition: number, { actor, from, to }: { actor: ActorId; from: number; to: number }): Promise<void> {
-    for (let have = from; have < to; ) {
+    for (let have = from; have < to;) {
       const records = await this.#options.data.readLogOf(partition, actor, have + 1, READ_ENTRIES, READ_BYTES);
       if (records.length === 0) throw new LogTruncated();
       for (const { first, last, body } of records) {

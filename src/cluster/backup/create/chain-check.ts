@@ -77,7 +77,7 @@ export class ChainCheck {
     };
     let oldest = newest;
     let needed: readonly number[] | null = null;
-    for (let name: string | null = newest; needed?.length !== 0; ) {
+    for (let name: string | null = newest; needed?.length !== 0;) {
       if (name === null) throw new InputError("backup-gap", `no backup before ${newest} has all data`);
       const { before, withoutRows }: Summary = await add(name);
       if (withoutRows) needed = (needed ?? [...withoutRows]).filter((id: number) => withoutRows.has(id));

@@ -1,6 +1,5 @@
 import { decodeEntry, decodeRow } from "../../../../crdt/index.ts";
 import { InputError } from "../../../core/kernel/assert.ts";
-import { groupBy } from "../../../core/kernel/group-by.ts";
 import { Unavailable } from "../../../replica/api.ts";
 import type { Chunks } from "../../../replica/chunks/chunks.ts";
 import { ChunkMissing } from "../../../replica/chunks/fetch.ts";
@@ -170,7 +169,7 @@ export class ObjectWriter {
     if (names.size === 0) return { sizes, unlisted };
     const folders = isFull
       ? [""]
-      : [...groupBy([...names.keys()], (name) => name.slice(0, CHUNK_FOLDER_DIGITS)).keys()];
+      : [...Map.groupBy([...names.keys()], (name) => name.slice(0, CHUNK_FOLDER_DIGITS)).keys()];
     await mapConcurrently(folders, async (folder) => {
       for await (const { name: path, sizeBytes, changedMs } of this.#archive.chunks(folder)) {
         const name = path.slice(path.lastIndexOf("/") + 1);

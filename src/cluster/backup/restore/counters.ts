@@ -21,7 +21,7 @@ export async function countersWithBounds(replica: Pick<Replica, "buckets" | "sca
   const counters: BoundedCounter[] = [];
   for (const { bucket } of await replica.buckets()) {
     if (bucket.startsWith("$")) continue;
-    for (let after: string | undefined, isEnd = false; !isEnd; ) {
+    for (let after: string | undefined, isEnd = false; !isEnd;) {
       const { rows, next } = await replica.scan({ bucket, ...PAGE, ...(after !== undefined && { after }) });
       for (const row of rows) counters.push(...countersIn(row));
       after = next?.key;

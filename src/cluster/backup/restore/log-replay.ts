@@ -25,7 +25,7 @@ export async function replay(
 ): Promise<readonly LoggedEntry[]> {
   let waiting: readonly LoggedEntry[] = [];
   for await (const entries of files) waiting = await deliver(receiver, [...waiting, ...entries]);
-  for (let previousCount = Number.POSITIVE_INFINITY; waiting.length > 0 && waiting.length < previousCount; ) {
+  for (let previousCount = Number.POSITIVE_INFINITY; waiting.length > 0 && waiting.length < previousCount;) {
     previousCount = waiting.length;
     waiting = await deliver(receiver, waiting);
   }

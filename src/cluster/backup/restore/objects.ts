@@ -93,7 +93,7 @@ export async function offerChunks(
   send: SendRequest,
 ): Promise<ObjectRecord[]> {
   const incomplete: ObjectRecord[] = [];
-  for (let after = ""; ; ) {
+  for (let after = ""; ;) {
     const query = new URLSearchParams({
       wantedAfter: after,
       ...(number !== EVERYWHERE.number && { shard: `${number}` }),

@@ -67,7 +67,7 @@ function* optionsFor(layout: PlannedLayout, to: PlannedNode, newcomers: readonly
 /** Moves shards from the fullest and busiest members until no transfer is worthwhile. No replica moves twice. */
 export function evenOut(layout: PlannedLayout): void {
   const limit = layout.transfers.length + ASKED_MAX;
-  for (let previousCount = -1; previousCount < layout.transfers.length; ) {
+  for (let previousCount = -1; previousCount < layout.transfers.length;) {
     previousCount = layout.transfers.length;
     const open = new Set([...layout.members.values()].filter(({ isLiving }) => isLiving));
     const fullest = (): PlannedNode | null => best(open, ({ over }) => [-over.size - over.load]);

@@ -118,7 +118,7 @@ export class BucketPurge {
 /** The records of a bucket, and then its unfinished uploads, which are hidden among the marks and would keep their chunks. */
 async function* pagesOf(replica: Replica, bucket: string): AsyncGenerator<readonly ScannedRow[]> {
   for (const prefix of ["", UPLOAD_KEYS])
-    for (let after: RowKey | null | undefined; after !== null; ) {
+    for (let after: RowKey | null | undefined; after !== null;) {
       const page = await replica.scan(
         { bucket, prefix, ...PAGE, ...(after && { after: after.key }) },
         prefix === UPLOAD_KEYS,

@@ -1,5 +1,4 @@
 import { utf8 } from "../../../core/kernel/bytes.ts";
-import { groupBy } from "../../../core/kernel/group-by.ts";
 import { fnv1a } from "../../../core/kernel/hashing.ts";
 import type { ControlState } from "../../../core/metadata/state.ts";
 import { PeriodicTask } from "../../../runtime/async/periodic-task.ts";
@@ -83,7 +82,9 @@ export class Quotas {
         if (parts.length === shards.length) sums.set(bucket, sum);
       }
     };
-    await Promise.all([...groupBy(buckets, (bucket) => shardsOfBucket(state, bucket)[0]?.home).values()].map(ofHome));
+    await Promise.all(
+      [...Map.groupBy(buckets, (bucket) => shardsOfBucket(state, bucket)[0]?.home).values()].map(ofHome),
+    );
     return sums;
   }
 
@@ -135,7 +136,7 @@ export class Quotas {
       const left = [...holders].filter(([number, nodes]) => !reported.has(number) && turn < nodes.length);
       if (left.length === 0) return reported;
       const numbers = left.map(([number]) => number);
-      await Promise.all([...groupBy(numbers, (number) => holders.get(number)?.[turn])].map(callNode));
+      await Promise.all([...Map.groupBy(numbers, (number) => holders.get(number)?.[turn])].map(callNode));
     }
   }
 

@@ -178,7 +178,7 @@ export class Attempt {
   /** Sleeps, but wakes early if the move changes. */
   async rest(ms: number): Promise<void> {
     const { move } = this.now;
-    for (const untilMs = this.nowMs + ms; this.nowMs < untilMs && this.now.move === move; )
+    for (const untilMs = this.nowMs + ms; this.nowMs < untilMs && this.now.move === move;)
       await sleep(this.context.env.timers, WAKE_MS);
   }
 

@@ -1,6 +1,5 @@
 import { decodeRow } from "../../../../crdt/index.ts";
 import { hasFeature } from "../../../core/kernel/features.ts";
-import { groupBy } from "../../../core/kernel/group-by.ts";
 import { Unavailable } from "../../../replica/api.ts";
 import type { ChunkSource } from "../../../replica/chunks/fetch.ts";
 import type { MigratedRecord } from "../../../replica/migration/source.ts";
@@ -33,7 +32,7 @@ export async function mustHaveChunks(
   if (!hasFeature(state, "gatewayHomes")) return;
   const replicas = shards.flatMap((shard) => serving(state, shard).map((node) => ({ node, shard: shard.number })));
   await allOf(
-    [...groupBy(replicas, ({ node }) => node)].map(([node, own]) =>
+    [...Map.groupBy(replicas, ({ node }) => node)].map(([node, own]) =>
       context.calls.call(node, "chunks-held", { bucket, shards: own.map(({ shard }) => shard) }, SHORT_MS),
     ),
   );

@@ -123,7 +123,7 @@ export class RecordTransfer {
   /** Migrates what has changed in the old home, and rewrites what earlier movers have changed in the new one. Each
    *  shard continues until it has reached what its holder had at some moment during this call. */
   async follow(): Promise<void> {
-    for (let open = [...this.#sources, ...this.movers]; open.length > 0; ) {
+    for (let open = [...this.#sources, ...this.movers]; open.length > 0;) {
       const responses = await allOf(open.map((at) => this.#changesOf(at)));
       const recordsOf = (areNew: boolean): Packed[] =>
         open.flatMap((at, i) => ("node" in at === areNew ? (responses[i]?.records ?? []) : []));

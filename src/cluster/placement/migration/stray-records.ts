@@ -100,7 +100,7 @@ export class StrayRecords {
     if (!isStray(state, shard, bucket) || (await replica.durability.join(partitions, MAJORITY, CONFIRM_MS)).length > 0)
       return;
     const { source } = replica.bucketTransfer;
-    for (let after: string | null = null; !this.#isStopped; ) {
+    for (let after: string | null = null; !this.#isStopped;) {
       const { records, next } = await source.page(bucket, after);
       if (next === null) return;
       const verdicts = await this.#verdictsOn(state, shard, bucket, records);

@@ -20,7 +20,7 @@ export async function* lateWritesIn(
   const { source } = replica.bucketTransfer;
   await replica.alone(async () => {});
   for (const { bucket } of await replica.buckets(true))
-    for (let after: string | null = null; !replica.owners.destroyed.has(bucket); ) {
+    for (let after: string | null = null; !replica.owners.destroyed.has(bucket);) {
       const page = await source.page(bucket, after);
       const records: MigratedRecord[] = [];
       for (const record of page.records) {

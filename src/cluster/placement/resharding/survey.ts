@@ -42,7 +42,7 @@ export async function bucketsHere(
 
 /** A bucket whose records are all deleted must move, too, or a repeated request would be applied again (I14). */
 async function addBucketsOfReceipts(store: Store, among: string, bucketNames: Set<string>): Promise<void> {
-  for (let after: string | undefined; ; ) {
+  for (let after: string | undefined; ;) {
     const rows = await store.scanKeys({ bucket: among, prefix: "", ...PAGE, ...(after !== undefined && { after }) });
     const buckets = rows.map((row) => recordOfAuxRow(row).record.bucket);
     if (buckets.length === 0) return;

@@ -54,7 +54,7 @@ export class SharedFile {
       this.#clearing = null;
       const shards = new Set(this.#toClear);
       this.#toClear.clear();
-      for (let after: string | null | undefined = null; after !== undefined; ) {
+      for (let after: string | null | undefined = null; after !== undefined;) {
         const from: string | null = after;
         const keys: readonly string[] = await this.#withLock(() => this.#file.keys(from, PAGE_KEYS));
         const gone = keys.filter((key) => shards.has(this.#shardOf(key)));

@@ -1,4 +1,3 @@
-import { existsSync } from "node:fs";
 import { toHex, utf8 } from "../../../core/kernel/bytes.ts";
 import type { RuleRange } from "../../../core/kernel/key-ranges.ts";
 import { sizesOf } from "../../../core/kernel/memory-sizes.ts";
@@ -152,18 +151,11 @@ function writing(sql: string): string {
   return `PRAGMA query_only = OFF; ${sql}; PRAGMA query_only = ON`;
 }
 
-/** Opens a table's file for reading only. The first versions of Node.js with a built-in SQLite accept no URIs; there `query_only`
- *  must be enough.
+/** Opens a table's file for reading only.
  *  @param then statements that run next, in the same trip to SQLite's thread */
-async function attach(file: QueryFile, name: string, path: string, then = ""): Promise<void> {
-  const attached = (source: string): Promise<void> =>
-    file.exec(`ATTACH '${source.replaceAll("'", "''")}' AS "${name}"; ${then}`);
-  try {
-    await attached(`file:${encodeURI(path).replaceAll(/[?#]/g, encodeURIComponent)}?mode=ro`);
-  } catch (error) {
-    if (!existsSync(path) || !/unable to open/.test(String(error))) throw error;
-    await attached(path);
-  }
+function attach(file: QueryFile, name: string, path: string, then = ""): Promise<void> {
+  const uri = `file:${encodeURI(path).replaceAll(/[?#]/g, encodeURIComponent)}?mode=ro`;
+  return file.exec(`ATTACH '${uri.replaceAll("'", "''")}' AS "${name}"; ${then}`);
 }
 
 /** The digits of an integer that the library would round; null for other values. */

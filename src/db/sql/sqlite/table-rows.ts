@@ -96,7 +96,7 @@ export class SqliteRows {
 
 /** Splits a list into parts of a few fixed sizes, because each size is a statement of its own. */
 function* inParts<T>(all: readonly T[]): Generator<readonly T[], void> {
-  for (let i = 0; i < all.length; ) {
+  for (let i = 0; i < all.length;) {
     const size = BATCH_SIZES.find((candidate) => candidate <= all.length - i) ?? 1;
     yield all.slice(i, i + size);
     i += size;

@@ -9,7 +9,7 @@ import { attemptsWithin } from "./address-attempts.ts";
 const DROPPED_BYTES_MAX = 2 ** 16;
 const DROP_MS = 250;
 
-/** Sends a GET request. This is not done with `fetch`, which takes no certificates per request on Node 20, and follows redirects to the
+/** Sends a GET request. This is not done with `fetch`, which takes no certificates per request, and follows redirects to the
  *  same host with all headers. */
 export function getReal(request: HttpGet): Promise<HttpGetResponse> {
   const { secure, server, path, headers, ca, timeoutMs, bodyBytesMax, signal, method = "GET" } = request;

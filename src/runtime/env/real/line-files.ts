@@ -22,7 +22,7 @@ export function realLineFiles(folder: string): LineFiles {
       try {
         // This also removes a partial write that failed on a full disk.
         await file.truncate(at);
-        for (let done = 0; done < bytes.length; )
+        for (let done = 0; done < bytes.length;)
           done += (await file.write(bytes, done, bytes.length - done, at + done)).bytesWritten;
         await file.datasync();
       } finally {

@@ -16,7 +16,7 @@ interface Llhttp {
   llhttp_reset(parser: number): void;
 }
 
-/** Not among the types of Node 20. */
+/** TypeScript declares this only in its libraries for browsers. */
 declare const WebAssembly: {
   readonly Module: new (bytes: Uint8Array) => object;
   readonly Instance: new (module: object, imports: object) => { readonly exports: unknown };

@@ -40,7 +40,7 @@ function replace(accepted: Socket, callback: OnRead): Socket {
   const { _handle: handle, _server: server } = internals;
   internals._handle = null;
   internals._server = null; // which counts its connections until they close
-  const options = { handle, allowHalfOpen: true, onread: { buffer, callback } };
+  const options = { handle: handle as never, allowHalfOpen: true, onread: { buffer, callback } };
   return Object.assign(new Socket(options), { _server: server });
 }
 

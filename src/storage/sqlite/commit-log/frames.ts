@@ -73,7 +73,7 @@ function bodyAt(bytes: Buffer, offset: number, secret: number): Buffer | null {
 }
 
 function* entriesIn(body: Buffer): Generator<LogEntry> {
-  for (let at = 0; at < body.length; ) {
+  for (let at = 0; at < body.length;) {
     const start = at + ENTRY_HEAD_BYTES;
     const end = start + body.readUInt32LE(start - 4);
     yield {

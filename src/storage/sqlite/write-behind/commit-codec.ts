@@ -75,7 +75,7 @@ export function decodeCommit(payload: Buffer): EncodedCommit {
   const restAt = vectorsAt + payload.readUInt32LE(8);
   const rows: EncodedCommit["rows"][number][] = [];
   const rowOffsets: number[] = [];
-  for (let at = HEAD_BYTES, bucket = ""; at < logAt; ) {
+  for (let at = HEAD_BYTES, bucket = ""; at < logAt;) {
     const { slot, conflict, key, body } = rowAt(payload, at);
     const text = keyAt(payload, at);
     const hasBucket = (payload.readUInt8(at + 12) & OTHER_BUCKET) !== 0;

@@ -74,7 +74,7 @@ function mergeRows(
 ): { rows: RowRead[]; isFull: boolean } {
   const rows: RowRead[] = [];
   let bytes = 0;
-  for (let next = 0; rows.length < limit; ) {
+  for (let next = 0; rows.length < limit;) {
     const stored = file.stored[next];
     let key = stored?.key;
     let isNewer = false;

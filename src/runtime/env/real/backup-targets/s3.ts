@@ -81,7 +81,7 @@ export function s3Target(place: S3Place, limits: Limits = LIMITS): Target {
         .join("");
       const prefixLength = place.prefix.map((part) => `${part}/`).join("").length;
       const tokens = new Set<string>();
-      for (let token: string | null = ""; token !== null; ) {
+      for (let token: string | null = ""; token !== null;) {
         const query = { "list-type": "2", prefix, ...(token !== "" && { "continuation-token": token }) };
         const response = await send("GET", [], { query });
         const page = readList(new TextDecoder().decode(bodyOrThrow(response)), prefix);

@@ -1,5 +1,3 @@
-import type { MessagePort } from "node:worker_threads";
-
 // Message batching with credit-based flow control, between the main thread and the socket thread. A message between threads costs about
 // as much as a small request, so all events of one event loop turn are sent in one message.
 
@@ -64,15 +62,19 @@ export const UNIT_BYTES_MAX = 3;
 const NO_WORDS: readonly number[] = [];
 const NO_BYTES = new Uint8Array(0);
 
+interface Port {
+  postMessage(batch: ArrayBuffer, transferred: ArrayBuffer[]): void;
+}
+
 /** Collects the events of a turn, and sends them at its end. */
 export class BatchWriter {
-  readonly #port: Pick<MessagePort, "postMessage">;
+  readonly #port: Port;
   #buffer = Buffer.allocUnsafeSlow(BATCH_BYTES);
   #view = new DataView(this.#buffer.buffer);
   #usedBytes = 0;
   #isDue = false;
 
-  constructor(port: Pick<MessagePort, "postMessage">) {
+  constructor(port: Port) {
     this.#port = port;
   }
 

@@ -13,7 +13,7 @@ export function defaultThreads(cores: number = availableParallelism(), cgroup: s
   return Math.min(cores, quotaCores(cgroup)) > BUSY_CORES ? 1 : 0;
 }
 
-/** The CPU quota in cores, which Node 20 ignores. Infinite if there is none. */
+/** The CPU quota in cores. `availableParallelism` may ignore a quota below one core. Infinite if there is none. */
 function quotaCores(cgroup: string): number {
   const read = (name: string): string => {
     try {

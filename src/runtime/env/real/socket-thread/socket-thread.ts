@@ -60,7 +60,7 @@ export class SocketThread extends EventEmitter {
     this.#worker.on("exit", () => this.#onExit(reason));
     this.#worker.on("message", (batch: ArrayBuffer) => {
       this.#sendChangedLimits();
-      for (const event = new BatchReader(batch); event.next(); ) this.#onEvent(event);
+      for (const event = new BatchReader(batch); event.next();) this.#onEvent(event);
     });
   }
 

@@ -170,15 +170,14 @@ function onEvent(event: BatchReader): void {
 }
 
 const server = makeServer(setup);
-// Node 20 treats a limit of 0 as unlimited, hence the -1.
-Object.defineProperty(server, "maxConnections", { get: () => limits.connections - closedRelays || -1 });
+Object.defineProperty(server, "maxConnections", { get: () => limits.connections - closedRelays });
 server.on("drop", dropReporter());
 server.on("error", ({ code, message }: NodeJS.ErrnoException) => out.addJson(EVENT.error, 0, { code, message }));
 server.on("listening", () => out.addJson(EVENT.listening, 0, localAddress(server.address())));
 // In a worker, this ends only the thread.
 server.on("close", () => process.exit());
 port.on("message", (batch: ArrayBuffer) => {
-  for (const event = new BatchReader(batch); event.next(); ) onEvent(event);
+  for (const event = new BatchReader(batch); event.next();) onEvent(event);
 });
 server.listen({ host: setup.local.host, port: setup.local.port, exclusive: true });
 
