@@ -74,6 +74,10 @@ export class Tally {
         wasCarried: writes.some(isCarried),
         isKept: ({ entry }: Written): boolean => (vector[entry.actor] ?? 0) >= entry.first,
         lossOf: (write: Written): Written | undefined => replicas.lossOf(write),
+        formerHomeOf: (write: Written): string | undefined => {
+          const home = replicas.all.find(({ ledger }) => ledger.written.get(write.name) === write)?.shard.home;
+          return home === replicas.homeOf(TALLY.bucket) ? undefined : home;
+        },
       };
       const { least, most } = allowedCount(history, counted, violations.excuses);
       if (counted < least || counted > most)

@@ -34,7 +34,7 @@ describe("an excuse", () => {
 });
 
 describe("the tally of three retried requests", () => {
-  /** @param writes the request of each write, with "!" if the write is lost */
+  /** @param writes the request of each write, with "!" if the write is lost, or with "@" and a former home that accepted it */
   function allowed(writes: string, counted: number, wasCarried = false): number[] {
     const history = {
       requests: 3,
@@ -45,6 +45,7 @@ describe("the tally of three retried requests", () => {
       wasCarried,
       isKept: ({ lost }: Loss): boolean => !lost,
       lossOf: (one: Loss): Loss | undefined => (one.lost ? one : undefined),
+      formerHomeOf: ({ name }: Loss): string | undefined => name.split("@")[1],
     };
     return Object.values(allowedCount(history, counted, new Excuses()));
   }
@@ -58,6 +59,12 @@ describe("the tally of three retried requests", () => {
   it("may have a request twice after a move, if that request was retried and one of its writes is lost", () => {
     expect(allowed("a! a b c", 4, true)).toEqual([3, 4]);
     expect(allowed("a! b b c", 4, true)).toEqual([3, 3]);
+  });
+
+  it("may have a request twice if two former homes accepted it", () => {
+    expect(allowed("a@x a@y b c", 4, true)).toEqual([3, 4]);
+    expect(allowed("a@x a@x b@y c", 4, true)).toEqual([3, 3]);
+    expect(allowed("a@x a b c", 4, true)).toEqual([3, 3]);
   });
 });
 

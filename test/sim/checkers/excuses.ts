@@ -51,7 +51,9 @@ export type LimitKind =
   // The node that accepted the write is not an owner.
   | "bounded-read-without-writer"
   // The node runs on an older disk, which doesn't know of a move.
-  | "move-forgotten";
+  | "move-forgotten"
+  // Two homes accepted a request, and its bucket moved to a third one before they had met.
+  | "retry-moved-twice";
 
 /** What an excuse needs to know of a write. */
 export type Loss = Pick<Written, "name" | "lost" | "lostAt">;

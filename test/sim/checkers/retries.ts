@@ -15,11 +15,14 @@ export interface Increments<T extends Increment> {
   isKept(write: T): boolean;
   /** The write itself if it is lost, or else a lost entry that has carried it. */
   lossOf(write: T): Loss | undefined;
+  /** The home that accepted the write, if the counter has left it for good. */
+  formerHomeOf(write: T): string | undefined;
 }
 
-/** The values that the counter may have in the end. That is a single value, unless a move has met a loss. */
+/** The values that the counter may have in the end. That is a single value, unless a move has met a loss, or two moves
+ *  have met a retry. */
 export function allowedCount<T extends Increment>(
-  { requests, writes, wasCarried, isKept, lossOf }: Increments<T>,
+  { requests, writes, wasCarried, isKept, lossOf, formerHomeOf }: Increments<T>,
   counted: number,
   excuses: Excuses,
 ): { readonly least: number; readonly most: number } {
@@ -38,6 +41,8 @@ export function allowedCount<T extends Increment>(
     } else if (counted < requests && isLost && excuses.forLost("request-missing", losses[0])) least -= 1;
     else if (counted > requests && duplicates.length > 1 && excuses.forLost("retry-applied-twice", losses[0]))
       most += Math.min(losses.length, duplicates.length - 1);
+    else if (counted > requests && new Set(duplicates.flatMap((write) => formerHomeOf(write) ?? [])).size > 1)
+      most += Number(excuses.forLimit("retry-moved-twice", duplicates.at(-1) as T));
   }
   return { least, most };
 }
