@@ -38,6 +38,8 @@ export class Shards {
   readonly #stopFollowing: () => void;
   /** Folders that were found at startup and are not open yet. Null before the first reconciliation. */
   #unopenedFolders: Map<number, Shard> | null = null;
+  /** By name, the shards whose opening a full disk has interrupted. Each may have left a folder, which is erased only once it is open. */
+  readonly #interrupted = new Map<string, Shard>();
   #reconciling: Promise<number> = Promise.resolve(0);
   #sharding: ControlState["sharding"];
   #isStopped = false;
@@ -206,10 +208,12 @@ export class Shards {
   async #openAll(): Promise<Map<string, string>> {
     const { plane } = this.#parts;
     const problems = new Map<string, string>();
-    for (const shard of [
+    const due = [
       ...(this.#unopenedFolders?.values() ?? []),
+      ...this.#interrupted.values(),
       ...(plane.state ? this.#wanted(plane.state) : []),
-    ]) {
+    ];
+    for (const shard of new Map(due.map((shard) => [shard.number, shard])).values()) {
       const { state } = plane;
       if (this.#isStopped || !state) break;
       // This node's state may be older than its folders after a crash.
@@ -231,6 +235,7 @@ export class Shards {
     try {
       const held = await HeldShard.open(this.#parts, shard, state);
       this.#unopenedFolders?.delete(shard.number);
+      this.#interrupted.delete(shard.name);
       this.#handoffs.set(shard.number, new Handoff(held));
       this.#memoryBudget.shards = this.#handoffs.size;
       held.follow(this.#parts.plane.state ?? state);
@@ -241,9 +246,10 @@ export class Shards {
       this.#parts.env.log.info("shard.opened", { shard: shard.name, role: held.role });
       return null;
     } catch (error) {
-      if (error instanceof DiskFullError || (error instanceof InputError && DISK_FULL_SLUGS.has(error.slug)))
-        return error.message;
-      throw error;
+      if (!(error instanceof DiskFullError || (error instanceof InputError && DISK_FULL_SLUGS.has(error.slug))))
+        throw error;
+      this.#interrupted.set(shard.name, shard);
+      return error.message;
     }
   }
 
