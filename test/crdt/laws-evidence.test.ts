@@ -19,11 +19,11 @@ const refused: LawSubject = {
 const neverBounded: LawSubject = { ...subjects.counter, isOwn: subjects.bounded.isOwn };
 
 describe("no law holds of a type", () => {
-  it.each(lawsOf(refused, lawTools))("whose writes are all refused: $claim", (law) => {
-    expect(() => law.check(CASES)).toThrow("too little evidence");
+  it.each(lawsOf(refused, lawTools))("whose writes are all refused: $claim", async (law) => {
+    await expect(law.check(CASES)).rejects.toThrow("too little evidence");
   });
 
-  it.each(lawsOf(neverBounded, lawTools))("that was never written, though others were: $claim", (law) => {
-    expect(() => law.check(CASES)).toThrow("too little evidence");
+  it.each(lawsOf(neverBounded, lawTools))("that was never written, though others were: $claim", async (law) => {
+    await expect(law.check(CASES)).rejects.toThrow("too little evidence");
   });
 });

@@ -112,10 +112,9 @@ describe("the bundle", () => {
   );
 
   test("names source lines when a worker thread crashes", () => {
-    const fault = `const Module = require("node:module");
-      const load = Module._load;
-      Module._load = (name, ...more) => { if (name === "node:sqlite") throw new Error("planted"); return load(name, ...more); };`;
+    const fault = `const { parentPort } = require("node:worker_threads");
+      if (parentPort) parentPort.on = () => { throw new Error("planted"); };`;
     const { stderr } = crash(fault, "node-sqlite-alone.worker.js");
-    expect(stderr).toMatch(frameAt("src/storage/sqlite/node-sqlite.worker.ts", '("node:sqlite")'));
+    expect(stderr).toMatch(frameAt("src/storage/sqlite/node-sqlite.worker.ts", 'port.on("message"'));
   });
 });
