@@ -141,6 +141,8 @@ class Schedule {
   /** Two nodes have taken one count or sale of these records. A removal that knows one copy may miss the other, as the manual says. */
   readonly #doubled = new Set<Key>();
   readonly #unjudged = new Set<Key>();
+  /** The records of lost resets that were sent again, although a device had removed them. */
+  readonly #resetsSentAgain = new Set<Key>();
   /** The new id of each edit that was sent again under one. */
   readonly #repeats = new Map<Write, number>();
 
@@ -395,6 +397,8 @@ class Schedule {
     );
     if (!isQueued || refusal) return;
     if (old.isLost) this.#count("lost edits sent again");
+    const isRemoved = this.#devices.some(({ writes }) => [...writes.values()].some((own) => own.write.saw.has(write)));
+    if (old.isLost && write.op.op === "reset" && isRemoved) this.#resetsSentAgain.add(key);
     device.writes.set(id, { key, write: id === old.id ? Object.assign(write, next) : next });
     if (id !== old.id) this.#repeats.set(write, id);
   }
@@ -548,7 +552,9 @@ class Schedule {
     const edits = this.#devices.flatMap(({ writes }) => [...writes.values()].filter((own) => own.key === key));
     const all = [...taken, ...edits.map(({ write }) => ({ write, saw: write.saw }))];
     const lacksZero = shown === expected.replace(',"c":0', "") && resetMeetsDelete(all);
-    if (!lacksZero && (!this.#doubled.has(key) || withoutCounters(shown) !== withoutCounters(expected)))
+    // Devices get no name for a reset while later counts show. So if that reset is lost and sent again, no removal hides its 0.
+    const hasZeroBack = expected === shown.replace(',"c":0', "") && this.#resetsSentAgain.has(key);
+    if (!lacksZero && !hasZeroBack && (!this.#doubled.has(key) || withoutCounters(shown) !== withoutCounters(expected)))
       this.#check(false, `${where} shows ${shown} in ${key}, and not ${expected}`);
     this.#unjudged.add(key);
   }

@@ -92,3 +92,12 @@ it("a delete with a condition may take a counter that another client has reset, 
   const counts = await runSteps(1, () => steps.split("; ").map(stepOf));
   expect([counts.get("edits taken"), counts.get("refused: changed")]).toEqual([4, undefined]);
 });
+
+it("a lost reset that is sent again may leave a 0, although a device had reset its counter later", async () => {
+  const lost =
+    "ada count c; bob count c; bob reset c; backup; bob count c; ada sync; ada delete; eu1 count c; ada sync; bob sync; ada sync; ada reset c; ada sync";
+  const after =
+    "ada sync; bob sync; bob count c; bob reset c if; bob sync; ada sync; ada again; bob again; ada sync; ada again; ada sync; bob sync";
+  const counts = await runSteps(1, () => `${lost}; restore; ${after}`.split("; ").map(stepOf));
+  expect(counts.get(UNJUDGED)).toBe(1);
+});
