@@ -164,8 +164,9 @@ class SimTable implements TableFile {
     });
   }
 
+  /** Only a replica that catches up excuses a part of a change. */
   tear(): void {
-    this.#isTorn = true;
+    this.#isTorn ||= !this.#machine.isReplicaWhole();
   }
 
   async writeNoted(rows: readonly TableRow[], gone: readonly string[], notes: Notes): Promise<void> {
