@@ -117,7 +117,7 @@ test("an edit without a network reads and sorts no other edit of the queue", asy
     queued.mock.calls.length,
   );
   sort.mockRestore();
-  expect(queued.mock.settledResults.flatMap(({ value }) => value).length).toBeLessThanOrEqual(100);
+  expect(queued.mock.settledResults.flatMap(({ value }) => value ?? []).length).toBeLessThanOrEqual(100);
   expect(copy.at("count/1").now).toBe(100);
 });
 
