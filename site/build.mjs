@@ -14,7 +14,7 @@ for (const [name, content] of collectFiles()) {
   writeFileSync(join(PAGES, name), content);
 }
 // Mermaid comes ready for browsers, and bundling it again would only slow the build.
-for (const name of ["mermaid.esm.min.mjs", "chunks/mermaid.esm.min"])
+for (const name of ["mermaid.esm.min.mjs", "chunks"])
   cpSync(join(SITE, "node_modules/mermaid/dist", name), join(PAGES, "public/mermaid", name), {
     recursive: true,
     filter: (path) => !path.endsWith(".map"),
