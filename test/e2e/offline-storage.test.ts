@@ -50,11 +50,16 @@ describe.skipIf(CHROMIUM === "")("IndexedDB (skipped without chromium)", () => {
   async function forceClose(page: Page): Promise<void> {
     await page.evaluate("void connections.at(-1).addEventListener('close', () => (self.wasClosed = true))");
     const internals = await browser.newPage();
-    await internals.goto("chrome://indexeddb-internals");
-    const buttons = internals.getByText("Force close");
-    await buttons.first().waitFor();
-    await buttons.evaluateAll((all) => all.map((button) => (button as unknown as { click(): void }).click()));
-    await shows(page, "self.wasClosed").toBe(true);
+    // A click on this page doesn't always close the connection, so it is repeated until one does.
+    const isClosed = async (): Promise<unknown> => {
+      if (await page.evaluate("self.wasClosed")) return true;
+      await internals.goto("chrome://indexeddb-internals");
+      const buttons = internals.getByText("Force close");
+      await buttons.first().waitFor();
+      await buttons.evaluateAll((all) => all.map((button) => (button as unknown as { click(): void }).click()));
+      return false;
+    };
+    await expect.poll(isClosed, { timeout: 30_000, interval: 2_000 }).toBe(true);
     await internals.close();
   }
 
