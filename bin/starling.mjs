@@ -2,6 +2,14 @@
 import { existsSync, statSync } from "node:fs";
 import { isatty } from "node:tty";
 
+// npm only warns about `engines`, and an older Node would start and then misjudge the free disk space.
+if (Number.parseInt(process.versions.node, 10) < 26) {
+  console.error(
+    `starling: Node.js ${process.versions.node} is too old: Starling needs 26 or later (https://nodejs.org)`,
+  );
+  process.exit(1);
+}
+
 // SIGHUP asks a node to reload its settings, and must not end one that is still loading. Once the program has its own
 // listener (src/cli/node/hang-ups.ts), this one does nothing. The signal also comes when the terminal is closed.
 if (process.argv[2] === "node") {

@@ -49,6 +49,16 @@ test.each([
   expect(installs).toEqual([true, hasCompiler, hasCompiler, false]);
 });
 
+test("the command refuses a Node.js before 26", () => {
+  const older = write("older.cjs", 'Object.defineProperty(process.versions, "node", { value: "24.15.0" });');
+  const args = ["--require", older, join(ROOT, "bin/starling.mjs"), "version"];
+  expect(spawnSync(process.execPath, args, { encoding: "utf8" })).toMatchObject({
+    status: 1,
+    stdout: "",
+    stderr: expect.stringContaining("Node.js 24.15.0 is too old"),
+  });
+});
+
 describe("the bundle", () => {
   const update = (): unknown => execFileSync(process.execPath, [join(ROOT, "bin/program.mjs")]);
   beforeAll(() => void update(), 120_000);
