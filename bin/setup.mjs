@@ -75,7 +75,7 @@ function fail(line) {
 }
 
 function checkNode() {
-  if (Number.parseInt(process.versions.node, 10) >= 26) return;
+  if (Number.parseInt(process.versions.node, 10) >= Number(/\d+/.exec(manifest.engines.node))) return;
   fail(`Node ${process.versions.node} is too old: Starling needs ${manifest.engines.node} (https://nodejs.org)`);
 }
 

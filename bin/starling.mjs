@@ -1,11 +1,14 @@
 #!/usr/bin/env node
-import { existsSync, statSync } from "node:fs";
+import { existsSync, readFileSync, statSync } from "node:fs";
 import { isatty } from "node:tty";
 
+const at = (path) => new URL(`../${path}`, import.meta.url);
+
 // npm only warns about `engines`, and an older Node would start and then misjudge the free disk space.
-if (Number.parseInt(process.versions.node, 10) < 26) {
+const [oldest] = /\d+/.exec(JSON.parse(readFileSync(at("package.json"), "utf8")).engines.node);
+if (Number.parseInt(process.versions.node, 10) < Number(oldest)) {
   console.error(
-    `starling: Node.js ${process.versions.node} is too old: Starling needs 26 or later (https://nodejs.org)`,
+    `starling: Node.js ${process.versions.node} is too old: Starling needs ${oldest} or later (https://nodejs.org)`,
   );
   process.exit(1);
 }
@@ -20,7 +23,6 @@ if (process.argv[2] === "node") {
   });
 }
 
-const at = (path) => new URL(`../${path}`, import.meta.url);
 // The package has one build. A checkout may have three, and the newest one runs. The compiler rewrites only the files that have
 // changed, so the time of its build is that of its own record.
 const [newest] = [

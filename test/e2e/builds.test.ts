@@ -20,6 +20,7 @@ function write(path: string, text: string): string {
 
 test("bin/starling.mjs runs the newest build", () => {
   const bin = write("checkout/bin/starling.mjs", readFileSync(join(ROOT, "bin/starling.mjs"), "utf8"));
+  write("checkout/package.json", readFileSync(join(ROOT, "package.json"), "utf8"));
   const mainOf = (build: string): string => write(`checkout/dist/${build}/main.js`, `console.log("${build}")`);
   // The compiler leaves main.js alone if only other files have changed.
   utimesSync(mainOf("src"), 0, 0);
