@@ -177,6 +177,7 @@ export const ERROR_TYPES: readonly string[] = [
   "key-not-everywhere",
   "key-too-large",
   "keys-agreed",
+  "last-issuer",
   "last-node",
   "last-voter",
   "leader-leaves",

@@ -197,6 +197,8 @@ export const FEATURES = {
   exactBuckets: 7,
   /** An unencrypted [backup](docs/operate/backup.md) has nothing from which the S3 secret of a token can be derived. */
   backupsWithoutSecrets: 7,
+  /** The [last issuer](docs/build/users.md) stays even if two nodes remove the last two issuers at the same time. */
+  lastIssuer: 7,
 } as const;
 
 export type Feature = keyof typeof FEATURES;

@@ -1,7 +1,7 @@
 import { utf8 } from "../kernel/bytes.ts";
 import { hasFeature } from "../kernel/features.ts";
 import type { CommandOf } from "./commands.ts";
-import { ISSUERS_MAX } from "./issuers.ts";
+import { ISSUERS_MAX, lastIssuerRefusal } from "./issuers.ts";
 import { refuse } from "./refusals.ts";
 import { type AccessRole, MAX, TOKEN_LIFE_MS_MAX } from "./schemas.ts";
 import { dropped, put, putOfMany } from "./setting-commands.ts";
@@ -119,6 +119,8 @@ function unexpired<V extends Expiring>(table: ReadonlyMap<string, V>, atMs: numb
 
 function setIssuer(state: ControlState, command: CommandOf<"set-issuer">, version: number): ControlState {
   const { issuer, trust } = command;
+  const lastIssuer = command.unlessLast ? lastIssuerRefusal(state.issuers, issuer) : null;
+  if (lastIssuer !== null) refuse("last-issuer", lastIssuer);
   if (trust === null)
     return { ...state, issuers: dropped(state.issuers, issuer, "no-such-issuer", `there is no issuer ${issuer}`) };
   for (const role of trust.roles)

@@ -250,8 +250,12 @@ const access = [
     expiresAtMs: apiTokenSchema.shape.expiresAtMs,
   }),
   commandOf("api-token-revoke", { token: tokenId }),
-  /** Null removes the issuer. From feature level 3 on. */
-  commandOf("set-issuer", { issuer: name, trust: issuerSchema.nullable() }),
+  /** Null removes the issuer. With `unlessLast`, the removal of the only issuer is refused. */
+  commandOf("set-issuer", {
+    issuer: name,
+    trust: issuerSchema.nullable(),
+    unlessLast: z.literal(true).exactOptional(),
+  }),
   commandOf("set-security", { security: securitySchema }),
   /** A member or a follower announces the certificate that it presents from now on. */
   commandOf("certify", { member, certificate: certificateSchema }),
@@ -300,6 +304,7 @@ export function levelNeeded(command: {
   readonly grants?: readonly object[] | null;
   readonly declaration?: Pick<Declaration, "columns"> | null;
   readonly publicHash?: true;
+  readonly unlessLast?: true;
   readonly steps?: readonly { readonly cause?: string }[];
 }): number {
   const { kind, policy, settings, grants } = command;
@@ -307,6 +312,7 @@ export function levelNeeded(command: {
   if (HOME_COMMAND_KINDS.has(kind)) features.push("homes");
   if (command.request !== undefined) features.push("requestIds");
   if (command.publicHash) features.push("publicHash");
+  if (command.unlessLast) features.push("lastIssuer");
   if (command.fewerCopies) features.push("shrinking");
   if (command.steps?.some(({ cause }) => isPlacing(cause))) features.push("shardPlacing");
   if (grants?.some((grant) => "keyPattern" in grant)) features.push("keyRules");

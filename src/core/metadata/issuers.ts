@@ -50,3 +50,11 @@ export const issuerSchema = z.strictObject({
 
 export const agreedIssuerSchema = issuerSchema.extend({ issuer: name, version: count });
 export type Issuer = z.infer<typeof agreedIssuerSchema>;
+
+/** Returns why a cluster that needs its issuers to require tokens can't remove this one; null if it can. */
+export function lastIssuerRefusal(issuers: Pick<ReadonlySet<string>, "size" | "has">, issuer: string): string | null {
+  return issuers.size === 1 && issuers.has(issuer)
+    ? `${issuer} is the last issuer, and without one, everybody could use this cluster without a token: ` +
+        "first set security.clients to tokens or open on every node"
+    : null;
+}

@@ -40,6 +40,7 @@ export const REFUSALS = {
   "role-in-use": 409,
   "no-such-issuer": 404,
   "issuer-exists": 409,
+  "last-issuer": 409,
   "issuers-share-records": 409,
   "no-such-limits": 404,
   "no-such-bucket": 404,

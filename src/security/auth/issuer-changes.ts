@@ -1,3 +1,5 @@
+import { lastIssuerRefusal } from "../../core/metadata/issuers.ts";
+
 // Under `security.clients = auto`, the issuers decide whether clients need a token. So the first issuer could lock the operator out, and
 // the removal of the last one would open the cluster. The node refuses both, and `starling apply` predicts these refusals.
 
@@ -13,11 +15,7 @@ export function whyIssuerChangeIsRefused(
   { issuer, isRemoval }: IssuerChange,
   hasAdminToken: boolean,
 ): string | null {
-  if (isRemoval)
-    return issuers.size === 1 && issuers.has(issuer)
-      ? `${issuer} is the last issuer, and without one, everybody could use this cluster without a token: ` +
-          "first set security.clients to tokens or open on every node"
-      : null;
+  if (isRemoval) return lastIssuerRefusal(issuers, issuer);
   return issuers.size === 0 && !hasAdminToken
     ? "with its first issuer, this cluster requires a token from every client, and this request has no administrator's token: " +
         "repeat it with --token-file DATA_DIR/admin-token, where DATA_DIR is this node's data directory"

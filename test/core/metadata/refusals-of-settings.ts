@@ -246,6 +246,11 @@ export const ofAccess: readonly Case[] = [
   refused("no-such-issuer", "there is no issuer to remove", /one/, three, "set-issuer", { issuer: "one", trust: null }),
   refused("no-such-role", "an issuer's role isn't there", /reader/, three, "set-issuer", other),
   refused("issuer-exists", "another issuer has the URL", /one/, withIssuer, "set-issuer", { issuer: "two", trust }),
+  refused("last-issuer", "the only issuer must stay", /one/, withIssuer, "set-issuer", {
+    issuer: "one",
+    trust: null,
+    unlessLast: true,
+  }),
   refused("role-in-use", "an issuer has the role", /one/, withIssuer, "set-role", { role: "reader", grants: null }),
   refused(
     "issuers-share-records",

@@ -67,6 +67,17 @@ test("the last issuer can't be removed", async () => {
   expect((await node.call("GET", "/v1/kv/shop")).status).toBe(401);
 });
 
+test("a node that has missed a removal can't remove the last issuer", async () => {
+  const node = autoNode();
+  for (const name of ["a", "b"])
+    await node.json("PUT", `/v1/issuers/${name}`, { ...TRUST, url: `https://${name}.test` }, AS_ADMIN);
+  Object.defineProperty(node.plane, "state", { value: node.plane.state, configurable: true });
+  expect((await node.call("DELETE", "/v1/issuers/a", AS_ADMIN)).status).toBe(204);
+  expect(await node.json("DELETE", "/v1/issuers/b", undefined, AS_ADMIN)).toMatchObject({ type: "last-issuer" });
+  Reflect.deleteProperty(node.plane, "state");
+  expect((await node.call("GET", "/v1/kv/shop")).status).toBe(401);
+});
+
 test("a node without a configuration is not ready, and tells callers without a token to try again", async () => {
   const node = autoNode();
   await node.call("PUT", "/v1/kv/shop/k", { body: "1" });

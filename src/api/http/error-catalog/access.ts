@@ -139,6 +139,12 @@ export const ACCESS_ERRORS: ErrorSubject = {
           remedy: "Add an audience to that issuer instead.",
         },
         {
+          type: "last-issuer",
+          status: [409],
+          cause: "The other issuers were removed meanwhile, and without an issuer, clients would need no token.",
+          remedy: "Set `security.clients` to `tokens` or `open` on every node first.",
+        },
+        {
           type: "issuers-share-records",
           status: [409],
           cause: "Users of two issuers with the same `sub`, or a user and a token, would share records.",

@@ -1,5 +1,6 @@
 import { z } from "@hono/zod-openapi";
 import { InputError } from "../../../core/kernel/assert.ts";
+import { hasFeature } from "../../../core/kernel/features.ts";
 import { ProblemError } from "../../../core/kernel/problem-error.ts";
 import { agreedIssuerSchema, type Issuer, issuerSchema, SKEW_MS_USUAL } from "../../../core/metadata/issuers.ts";
 import { count, name } from "../../../core/metadata/schemas.ts";
@@ -79,7 +80,10 @@ export async function deleteIssuer(api: Api, call: HttpRequest, id: string): Pro
   checkWrite(call);
   const forwarded = redirectToLeader(api, call);
   if (forwarded) return forwarded;
-  await commitChange(api, call, { kind: "set-issuer", issuer: check(name, id, "bad-issuer"), trust: null });
+  // This node's configuration may be out of date, so only the Raft log can tell whether the issuer is the last one.
+  const unlessLast = api.config.clients === "auto" && hasFeature(stateOf(api), "lastIssuer");
+  const issuer = check(name, id, "bad-issuer");
+  await commitChange(api, call, { kind: "set-issuer", issuer, trust: null, ...(unlessLast && { unlessLast }) });
   return new Response(null, { status: 204, headers: baseHeaders(api, call) });
 }
 

@@ -136,7 +136,7 @@ function issuerRoutes(api: Api): Route[] {
       id: "deleteIssuer",
       right: "admin",
       authorize: (call, issuer) => checkIssuerChange(api, call, { issuer, isRemoval: true }),
-      answers: { 204: "its users are signed out", ...missing },
+      answers: { 204: "its users are signed out", ...missing, 409: "`last-issuer`" },
     },
   ];
 }
