@@ -126,7 +126,7 @@ it.each([
   const binary = join(folder, "node_modules/sqlite3/build/Release/node_sqlite3.node");
   fs.mkdirSync(dirname(binary), { recursive: true });
   const files = {
-    "package.json": '{ "devDependencies": {} }',
+    "package.json": '{ "engines": { "node": ">=26" }, "devDependencies": {} }',
     "package-lock.json": '{ "packages": { "": { "devDependencies": {} } } }',
     "node_modules/sqlite3/index.js": loading,
   };
