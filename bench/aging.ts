@@ -1,6 +1,6 @@
 import { readFileSync, rmSync } from "node:fs";
 import { packActors, packVectors } from "../crdt/index.ts";
-import { makeActorId, parseNodeId } from "../src/core/kernel/ids.ts";
+import { makeActorId, parseNodeId } from "../src/kernel/ids.ts";
 import { LAYOUT } from "../src/replica/replica.ts";
 import { loadVectors } from "../src/replica/rows/stored-vectors.ts";
 import { openSqliteStore } from "../src/storage/sqlite/store.ts";

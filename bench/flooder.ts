@@ -2,8 +2,8 @@ import { createSocket } from "node:dgram";
 import { Envelope } from "../gossip/wire/envelope.ts";
 import type { Message } from "../gossip/wire/messages.ts";
 import { encodePacket } from "../gossip/wire/packet.ts";
-import { concatBytes } from "../src/core/kernel/bytes.ts";
-import { type Rng, seededRng } from "../src/core/kernel/rng.ts";
+import { concatBytes } from "../src/kernel/bytes.ts";
+import { type Rng, seededRng } from "../src/kernel/rng.ts";
 
 // A process that sends junk to a gossip port at a steady rate, and says in the end how much it sent.
 // node dist/bench/flooder.js PORT PACKETS_PER_SECOND SECONDS LABEL NODE

@@ -1,5 +1,5 @@
-import { compareText } from "../src/core/kernel/bytes.ts";
-import { type ActorId, type NodeId, nodeOfActor, startOfActor } from "../src/core/kernel/ids.ts";
+import { compareText } from "../src/kernel/bytes.ts";
+import { type ActorId, type NodeId, nodeOfActor, startOfActor } from "../src/kernel/ids.ts";
 import { hashOfActor } from "./vector-digest.ts";
 
 // The names of all runs that the vectors of one replica mention, stored once.

@@ -1,5 +1,5 @@
-import { InputError } from "../src/core/kernel/assert.ts";
-import type { Reader, Writer } from "../src/core/kernel/bytes.ts";
+import { InputError } from "../src/kernel/assert.ts";
+import type { Reader, Writer } from "../src/kernel/bytes.ts";
 import { SEQ_LIMIT } from "./version-vector.ts";
 
 // Atomic batches across partitions: the metadata that tells a replica when it has received all entries of a batch.

@@ -1,4 +1,4 @@
-import type { ActorId } from "../src/core/kernel/ids.ts";
+import type { ActorId } from "../src/kernel/ids.ts";
 import type { SeqRange } from "./atomic-group.ts";
 import { hasBase } from "./document.ts";
 import type { Entry } from "./entry.ts";

@@ -1,7 +1,7 @@
-import { InputError } from "../src/core/kernel/assert.ts";
-import { compareText, Reader, Writer } from "../src/core/kernel/bytes.ts";
-import type { ActorId } from "../src/core/kernel/ids.ts";
-import { parseActorId } from "../src/core/kernel/ids.ts";
+import { InputError } from "../src/kernel/assert.ts";
+import { compareText, Reader, Writer } from "../src/kernel/bytes.ts";
+import type { ActorId } from "../src/kernel/ids.ts";
+import { parseActorId } from "../src/kernel/ids.ts";
 import type { Summarizer } from "./blocks.ts";
 import { readContent, writeContent } from "./content.ts";
 import { compareDots, dotKey, readDots, writeDots } from "./dot.ts";

@@ -1,4 +1,4 @@
-import type { ActorId } from "../src/core/kernel/ids.ts";
+import type { ActorId } from "../src/kernel/ids.ts";
 import type { Content } from "./content.ts";
 import type { Dot } from "./dot.ts";
 import type { Cell } from "./row.ts";

@@ -1,6 +1,6 @@
-import { InputError } from "../src/core/kernel/assert.ts";
-import { compareText, type Reader, type Writer } from "../src/core/kernel/bytes.ts";
-import { type ActorId, parseActorId } from "../src/core/kernel/ids.ts";
+import { InputError } from "../src/kernel/assert.ts";
+import { compareText, type Reader, type Writer } from "../src/kernel/bytes.ts";
+import { type ActorId, parseActorId } from "../src/kernel/ids.ts";
 
 // Ranges of counts. A run's sum of increments only grows, and so does its sum of decrements. So each increment has a
 // fixed position in its sum: if the sum stood at 6, an increment by 1 is the range from 6 to 7. A removal names ranges,

@@ -1,7 +1,7 @@
-import { present } from "../src/core/kernel/assert.ts";
-import { compareText } from "../src/core/kernel/bytes.ts";
-import { hasFeature } from "../src/core/kernel/features.ts";
-import { type ActorId, nodeOfActor, startOfActor } from "../src/core/kernel/ids.ts";
+import { present } from "../src/kernel/assert.ts";
+import { compareText } from "../src/kernel/bytes.ts";
+import { hasFeature } from "../src/kernel/features.ts";
+import { type ActorId, nodeOfActor, startOfActor } from "../src/kernel/ids.ts";
 import type { Content, CounterContent, ResetContent, RunSums } from "./content.ts";
 import type { CrdtType, Plan, SeenCell, SlotView } from "./contract.ts";
 import type { RangesContent, SeenSums, Sums } from "./count-ranges.ts";

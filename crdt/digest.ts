@@ -1,5 +1,5 @@
-import { utf8, Writer } from "../src/core/kernel/bytes.ts";
-import type { Sha256 } from "../src/core/kernel/hashing.ts";
+import { utf8, Writer } from "../src/kernel/bytes.ts";
+import type { Sha256 } from "../src/kernel/hashing.ts";
 import { writeDots } from "./dot.ts";
 import { writeLiveDots } from "./live-dots.ts";
 import type { Row } from "./row.ts";

@@ -1,5 +1,5 @@
-import { InputError } from "../src/core/kernel/assert.ts";
-import { Reader, Writer } from "../src/core/kernel/bytes.ts";
+import { InputError } from "../src/kernel/assert.ts";
+import { Reader, Writer } from "../src/kernel/bytes.ts";
 import type { DocumentContent } from "./content.ts";
 import { readContent, writeContent } from "./content.ts";
 import type { Dot, DotKey } from "./dot.ts";

@@ -1,4 +1,4 @@
-import { nodeOfActor } from "../src/core/kernel/ids.ts";
+import { nodeOfActor } from "../src/kernel/ids.ts";
 import type { Content, DocumentContent } from "./content.ts";
 import type { CrdtType } from "./contract.ts";
 import type { Dot } from "./dot.ts";

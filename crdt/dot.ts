@@ -1,8 +1,8 @@
-import { InputError } from "../src/core/kernel/assert.ts";
-import type { Reader, Writer } from "../src/core/kernel/bytes.ts";
-import { compareText } from "../src/core/kernel/bytes.ts";
-import type { ActorId, Branded } from "../src/core/kernel/ids.ts";
-import { parseActorId } from "../src/core/kernel/ids.ts";
+import { InputError } from "../src/kernel/assert.ts";
+import type { Reader, Writer } from "../src/kernel/bytes.ts";
+import { compareText } from "../src/kernel/bytes.ts";
+import type { ActorId, Branded } from "../src/kernel/ids.ts";
+import { parseActorId } from "../src/kernel/ids.ts";
 
 // Dots, the unique ids of values (I2), and the run-length encoding of sets of them.
 

@@ -1,6 +1,6 @@
-import { InputError } from "../src/core/kernel/assert.ts";
-import type { Reader, Writer } from "../src/core/kernel/bytes.ts";
-import { parseActorId } from "../src/core/kernel/ids.ts";
+import { InputError } from "../src/kernel/assert.ts";
+import type { Reader, Writer } from "../src/kernel/bytes.ts";
+import { parseActorId } from "../src/kernel/ids.ts";
 import type { Dot, DotKey } from "./dot.ts";
 import { compareDots, dotKey } from "./dot.ts";
 import type { Add } from "./entry.ts";

@@ -1,7 +1,7 @@
-import { InputError } from "../src/core/kernel/assert.ts";
-import { compareText, type Reader, toHex, type Writer } from "../src/core/kernel/bytes.ts";
-import type { ActorId } from "../src/core/kernel/ids.ts";
-import { parseActorId } from "../src/core/kernel/ids.ts";
+import { InputError } from "../src/kernel/assert.ts";
+import { compareText, type Reader, toHex, type Writer } from "../src/kernel/bytes.ts";
+import type { ActorId } from "../src/kernel/ids.ts";
+import { parseActorId } from "../src/kernel/ids.ts";
 import { type Content, IS_DUPLICATED } from "./content.ts";
 import type { SeenSums } from "./count-ranges.ts";
 import type { Dot, DotKey } from "./dot.ts";

@@ -1,5 +1,5 @@
-import { InputError } from "../src/core/kernel/assert.ts";
-import { equalBytes, fromUtf8, utf8, Writer } from "../src/core/kernel/bytes.ts";
+import { InputError } from "../src/kernel/assert.ts";
+import { equalBytes, fromUtf8, utf8, Writer } from "../src/kernel/bytes.ts";
 
 // The canonical encoding of set elements, so that replicas agree on which elements are equal.
 

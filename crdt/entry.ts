@@ -1,7 +1,7 @@
-import { assert, InputError } from "../src/core/kernel/assert.ts";
-import { Reader, Writer } from "../src/core/kernel/bytes.ts";
-import type { ActorId } from "../src/core/kernel/ids.ts";
-import { parseActorId } from "../src/core/kernel/ids.ts";
+import { assert, InputError } from "../src/kernel/assert.ts";
+import { Reader, Writer } from "../src/kernel/bytes.ts";
+import type { ActorId } from "../src/kernel/ids.ts";
+import { parseActorId } from "../src/kernel/ids.ts";
 import type { Group } from "./atomic-group.ts";
 import { readGroup, writeGroup } from "./atomic-group.ts";
 import type { Content } from "./content.ts";

@@ -1,6 +1,6 @@
-import { InputError } from "../src/core/kernel/assert.ts";
-import { hasFeature, levelWith } from "../src/core/kernel/features.ts";
-import { nodeOfActor } from "../src/core/kernel/ids.ts";
+import { InputError } from "../src/kernel/assert.ts";
+import { hasFeature, levelWith } from "../src/kernel/features.ts";
+import { nodeOfActor } from "../src/kernel/ids.ts";
 import type { CrdtType, Plan, SeenCell, SlotView } from "./contract.ts";
 import { type CountOp, MAX_STEP, type Runs, type Unheard } from "./counter.ts";
 import { compareDots, type Dot, dotKey } from "./dot.ts";

@@ -1,4 +1,4 @@
-import { type NodeId, nodeOfActor } from "../src/core/kernel/ids.ts";
+import { type NodeId, nodeOfActor } from "../src/kernel/ids.ts";
 import type { Plan } from "./contract.ts";
 import { compareDots, type Dot, type DotKey, dotKey } from "./dot.ts";
 import { afterPayingDebts } from "./escrow-debts.ts";

@@ -1,7 +1,7 @@
-import { InputError } from "../src/core/kernel/assert.ts";
-import type { Reader, Writer } from "../src/core/kernel/bytes.ts";
-import type { NodeId } from "../src/core/kernel/ids.ts";
-import { type ActorId, parseActorId } from "../src/core/kernel/ids.ts";
+import { InputError } from "../src/kernel/assert.ts";
+import type { Reader, Writer } from "../src/kernel/bytes.ts";
+import type { NodeId } from "../src/kernel/ids.ts";
+import { type ActorId, parseActorId } from "../src/kernel/ids.ts";
 import type { Dot } from "./dot.ts";
 import { compareDots } from "./dot.ts";
 

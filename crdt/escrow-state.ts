@@ -1,4 +1,4 @@
-import type { ActorId } from "../src/core/kernel/ids.ts";
+import type { ActorId } from "../src/kernel/ids.ts";
 import type { Plan, SeenCell } from "./contract.ts";
 import type { Unheard } from "./counter.ts";
 import { compareDots, type Dot, type DotKey, dotKey } from "./dot.ts";

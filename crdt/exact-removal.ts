@@ -1,5 +1,5 @@
-import { InputError } from "../src/core/kernel/assert.ts";
-import type { ActorId } from "../src/core/kernel/ids.ts";
+import { InputError } from "../src/kernel/assert.ts";
+import type { ActorId } from "../src/kernel/ids.ts";
 import { type Content, isOfCounter } from "./content.ts";
 import { type CountRange, intersect, subtract, unite } from "./count-ranges.ts";
 import { sumsKey } from "./counter.ts";

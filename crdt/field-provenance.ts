@@ -1,6 +1,6 @@
-import { InputError } from "../src/core/kernel/assert.ts";
-import { compareText, type Reader, type Writer } from "../src/core/kernel/bytes.ts";
-import { parseActorId } from "../src/core/kernel/ids.ts";
+import { InputError } from "../src/kernel/assert.ts";
+import { compareText, type Reader, type Writer } from "../src/kernel/bytes.ts";
+import { parseActorId } from "../src/kernel/ids.ts";
 import type { Dot } from "./dot.ts";
 import { compareDots } from "./dot.ts";
 import { readPath, writePath } from "./path.ts";

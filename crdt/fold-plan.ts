@@ -1,4 +1,4 @@
-import { startOfActor } from "../src/core/kernel/ids.ts";
+import { startOfActor } from "../src/kernel/ids.ts";
 import { type Content, isOfCounter } from "./content.ts";
 import { type CountRange, rangesOfSums, type SeenSums } from "./count-ranges.ts";
 import { inOrder, runsOf, sumsKey } from "./counter.ts";

@@ -1,4 +1,4 @@
-import type { ActorId } from "../src/core/kernel/ids.ts";
+import type { ActorId } from "../src/kernel/ids.ts";
 import { type CountRange, hasCounts, rangesOfSums, type SeenSums, sizeOf } from "./count-ranges.ts";
 import { sumsKey } from "./counter.ts";
 import { type Dot, dotKey } from "./dot.ts";

@@ -1,4 +1,4 @@
-import { makeActorId, type NodeId, startOfActor } from "../src/core/kernel/ids.ts";
+import { makeActorId, type NodeId, startOfActor } from "../src/kernel/ids.ts";
 import type { Content } from "./content.ts";
 import { type CountRange, type SeenSums, sizeOf, subtract } from "./count-ranges.ts";
 import { idOfText } from "./value-id.ts";

@@ -1,5 +1,5 @@
-import { InputError } from "../src/core/kernel/assert.ts";
-import type { Reader, Writer } from "../src/core/kernel/bytes.ts";
+import { InputError } from "../src/kernel/assert.ts";
+import type { Reader, Writer } from "../src/kernel/bytes.ts";
 
 // Hybrid logical clocks. Their stamps order siblings for policies and history, and never decide a merge (I3).
 

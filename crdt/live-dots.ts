@@ -1,4 +1,4 @@
-import type { Writer } from "../src/core/kernel/bytes.ts";
+import type { Writer } from "../src/kernel/bytes.ts";
 import type { Summarizer } from "./blocks.ts";
 import type { Dot, DotRanges } from "./dot.ts";
 import { rangesOf, writeDots, writeJoined } from "./dot.ts";

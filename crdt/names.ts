@@ -1,4 +1,4 @@
-import { toHex } from "../src/core/kernel/bytes.ts";
+import { toHex } from "../src/kernel/bytes.ts";
 import { slotTypeOf } from "./content.ts";
 import { type CountRange, subtract } from "./count-ranges.ts";
 import { sumsKey } from "./counter.ts";

@@ -1,6 +1,6 @@
-import { InputError } from "../src/core/kernel/assert.ts";
-import { Reader, Writer } from "../src/core/kernel/bytes.ts";
-import { type ActorId, type NodeId, nodeOfActor, parseActorId } from "../src/core/kernel/ids.ts";
+import { InputError } from "../src/kernel/assert.ts";
+import { Reader, Writer } from "../src/kernel/bytes.ts";
+import { type ActorId, type NodeId, nodeOfActor, parseActorId } from "../src/kernel/ids.ts";
 import { ActorIndex } from "./actor-index.ts";
 import { VersionVector } from "./version-vector.ts";
 

@@ -1,7 +1,7 @@
-import { assert } from "../src/core/kernel/assert.ts";
-import { compareText } from "../src/core/kernel/bytes.ts";
-import { copyMap } from "../src/core/kernel/copy-map.ts";
-import type { ActorId } from "../src/core/kernel/ids.ts";
+import { assert } from "../src/kernel/assert.ts";
+import { compareText } from "../src/kernel/bytes.ts";
+import { copyMap } from "../src/kernel/copy-map.ts";
+import type { ActorId } from "../src/kernel/ids.ts";
 import { compareContent } from "./content.ts";
 import { hasBase } from "./document.ts";
 import type { Dot, DotKey } from "./dot.ts";

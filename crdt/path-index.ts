@@ -1,4 +1,4 @@
-import { fnv1a } from "../src/core/kernel/hashing.ts";
+import { fnv1a } from "../src/kernel/hashing.ts";
 import type { Summarizer } from "./blocks.ts";
 import { slotTypeOf } from "./content.ts";
 import { samePath, startsWith } from "./path.ts";

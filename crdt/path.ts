@@ -1,5 +1,5 @@
-import { InputError } from "../src/core/kernel/assert.ts";
-import type { Reader, Writer } from "../src/core/kernel/bytes.ts";
+import { InputError } from "../src/kernel/assert.ts";
+import type { Reader, Writer } from "../src/kernel/bytes.ts";
 
 // Paths into nested maps. A map has no state of its own: it is the paths of its cells.
 

@@ -1,5 +1,5 @@
-import { InputError } from "../src/core/kernel/assert.ts";
-import { Reader } from "../src/core/kernel/bytes.ts";
+import { InputError } from "../src/kernel/assert.ts";
+import { Reader } from "../src/kernel/bytes.ts";
 import { WITH_DUPLICATES } from "./codec.ts";
 import { PLAIN_REGISTER } from "./content.ts";
 import { skipStamp } from "./hlc.ts";

@@ -1,4 +1,4 @@
-import { EMPTY_BYTES } from "../src/core/kernel/bytes.ts";
+import { EMPTY_BYTES } from "../src/kernel/bytes.ts";
 import type { Content } from "./content.ts";
 import type { Part } from "./document-part.ts";
 import type { Entry } from "./entry.ts";

@@ -1,5 +1,5 @@
-import { assert } from "../src/core/kernel/assert.ts";
-import { compareBytes, compareText, equalBytes } from "../src/core/kernel/bytes.ts";
+import { assert } from "../src/kernel/assert.ts";
+import { compareBytes, compareText, equalBytes } from "../src/kernel/bytes.ts";
 import type { Origin, RegisterContent } from "./content.ts";
 import type { CrdtType } from "./contract.ts";
 import type { Cell } from "./row.ts";

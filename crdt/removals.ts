@@ -1,4 +1,4 @@
-import { equalBytes } from "../src/core/kernel/bytes.ts";
+import { equalBytes } from "../src/kernel/bytes.ts";
 import { samePath, startsWith } from "./path.ts";
 import type { Cell } from "./row.ts";
 import type { BackOp, Op } from "./write.ts";

@@ -1,4 +1,4 @@
-import { copyMap } from "../src/core/kernel/copy-map.ts";
+import { copyMap } from "../src/kernel/copy-map.ts";
 import type { Blocks, Summarizer } from "./blocks.ts";
 import type { Content } from "./content.ts";
 import type { SeenSums, Sums } from "./count-ranges.ts";

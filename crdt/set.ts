@@ -1,4 +1,4 @@
-import { compareBytes, equalBytes } from "../src/core/kernel/bytes.ts";
+import { compareBytes, equalBytes } from "../src/kernel/bytes.ts";
 import type { Content } from "./content.ts";
 import type { CrdtType } from "./contract.ts";
 

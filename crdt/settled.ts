@@ -1,4 +1,4 @@
-import type { ActorId } from "../src/core/kernel/ids.ts";
+import type { ActorId } from "../src/kernel/ids.ts";
 import type { ActorIndex } from "./actor-index.ts";
 import { VectorDigest } from "./vector-digest.ts";
 

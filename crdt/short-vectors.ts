@@ -1,6 +1,6 @@
-import { InputError } from "../src/core/kernel/assert.ts";
-import { concatBytes, equalBytes, Reader, Writer } from "../src/core/kernel/bytes.ts";
-import { type ActorId, parseActorId } from "../src/core/kernel/ids.ts";
+import { InputError } from "../src/kernel/assert.ts";
+import { concatBytes, equalBytes, Reader, Writer } from "../src/kernel/bytes.ts";
+import { type ActorId, parseActorId } from "../src/kernel/ids.ts";
 import type { ActorIndex } from "./actor-index.ts";
 import { hashOfActor, VECTOR_DIGEST_BYTES, VectorDigest } from "./vector-digest.ts";
 import { VersionVector } from "./version-vector.ts";

@@ -1,6 +1,6 @@
-import { InputError } from "../src/core/kernel/assert.ts";
-import type { Reader, Writer } from "../src/core/kernel/bytes.ts";
-import { parseActorId } from "../src/core/kernel/ids.ts";
+import { InputError } from "../src/kernel/assert.ts";
+import type { Reader, Writer } from "../src/kernel/bytes.ts";
+import { parseActorId } from "../src/kernel/ids.ts";
 import { type CountRange, readRanges, type SeenSums, writeRanges } from "./count-ranges.ts";
 import type { Dot } from "./dot.ts";
 import { readAmount, writeAmount } from "./escrow-share.ts";

@@ -1,5 +1,5 @@
-import { hasFeature } from "../src/core/kernel/features.ts";
-import type { ActorId } from "../src/core/kernel/ids.ts";
+import { hasFeature } from "../src/kernel/features.ts";
+import type { ActorId } from "../src/kernel/ids.ts";
 import { type Dot, distinctDots, dotKey, withoutDots } from "./dot.ts";
 import type { Add } from "./entry.ts";
 import { classifyExpired, type Expired, NOTHING_EXPIRED, TooManyLives } from "./expired-values.ts";

@@ -1,4 +1,4 @@
-import type { Feature } from "../src/core/kernel/features.ts";
+import type { Feature } from "../src/kernel/features.ts";
 
 // The names of the CRDT types. This file imports no code, so that the CLI, the console and the control plane can use
 // its lists, too.

@@ -1,4 +1,4 @@
-import { assertNever, InputError } from "../src/core/kernel/assert.ts";
+import { assertNever, InputError } from "../src/kernel/assert.ts";
 import type { Plan, SlotView } from "./contract.ts";
 import { type CounterOp, counter } from "./counter.ts";
 import { document, type EditOp } from "./document.ts";

@@ -1,5 +1,5 @@
-import { mixed } from "../src/core/kernel/hashing.ts";
-import type { ActorId } from "../src/core/kernel/ids.ts";
+import { mixed } from "../src/kernel/hashing.ts";
+import type { ActorId } from "../src/kernel/ids.ts";
 
 // The digest of a version vector: a sum of the hashes of its entries, so that changing one entry costs one hash. It is
 // part of the wire format and of tokens.

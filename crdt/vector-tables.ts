@@ -1,6 +1,6 @@
-import { InputError } from "../src/core/kernel/assert.ts";
-import { compareText, Reader, Writer } from "../src/core/kernel/bytes.ts";
-import { type ActorId, parseActorId } from "../src/core/kernel/ids.ts";
+import { InputError } from "../src/kernel/assert.ts";
+import { compareText, Reader, Writer } from "../src/kernel/bytes.ts";
+import { type ActorId, parseActorId } from "../src/kernel/ids.ts";
 import type { ActorIndex } from "./actor-index.ts";
 import { packActors, packVectors, unpackActors, unpackVectors } from "./packed-vectors.ts";
 import { VersionVector } from "./version-vector.ts";

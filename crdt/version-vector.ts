@@ -1,8 +1,8 @@
-import { assert, InputError } from "../src/core/kernel/assert.ts";
-import { compareText, Reader, Writer } from "../src/core/kernel/bytes.ts";
-import { copyMap } from "../src/core/kernel/copy-map.ts";
-import type { ActorId } from "../src/core/kernel/ids.ts";
-import { parseActorId } from "../src/core/kernel/ids.ts";
+import { assert, InputError } from "../src/kernel/assert.ts";
+import { compareText, Reader, Writer } from "../src/kernel/bytes.ts";
+import { copyMap } from "../src/kernel/copy-map.ts";
+import type { ActorId } from "../src/kernel/ids.ts";
+import { parseActorId } from "../src/kernel/ids.ts";
 import { ActorIndex } from "./actor-index.ts";
 import type { Dot } from "./dot.ts";
 import { Settled } from "./settled.ts";

@@ -1,5 +1,5 @@
 import { createHash } from "node:crypto";
-import { type Rng, seededRng } from "../src/core/kernel/rng.ts";
+import { type Rng, seededRng } from "../src/kernel/rng.ts";
 
 /** The seed of all random tests. It is fixed, so that all commits run the same cases. `npm run hunt` sets TEST_SEED to try others. */
 export const SEED: number = Number(process.env.TEST_SEED ?? 1);

@@ -27,7 +27,7 @@ const biome = JSON.parse(byPath.get("biome.json")?.text ?? "") as {
   overrides: { includes: string[]; linter: { rules: Rules } }[];
 };
 
-const isPure = (path: string): boolean => /^(?:src\/core\/|crdt|gossip\/(?!drivers\/))/.test(path);
+const isPure = (path: string): boolean => /^(?:src\/(?:kernel|core)\/|crdt|gossip\/(?!drivers\/))/.test(path);
 
 /** `path:line: the line` of all lines that match. */
 function linesWith(files: readonly Source[], pattern: RegExp): string[] {
@@ -100,7 +100,7 @@ describe("imports point one way", () => {
     ["an import of a driver", "src/replica/replica.ts", "src/storage/sqlite/store.ts", wrongImports],
     ["an import of the real environment", "src/node/node.ts", "src/runtime/env/real/env.ts", wrongImports],
     ["an import of a test", "src/node/node.ts", "test/sim/cluster.ts", wrongImports],
-    ["an import of the server by the client", "src/client/index.ts", "src/core/kernel/bytes.ts", wrongImports],
+    ["an import of the server by the client", "src/client/index.ts", "src/kernel/bytes.ts", wrongImports],
   ])("%s is found where it is planted", (_, path, target, find) => {
     const planted = `import type { Planted } from "${relative(dirname(path), target).replace(/^(?!\.)/, "./")}";\n`;
     const text = planted + byPath.get(path)?.text;

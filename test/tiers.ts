@@ -10,7 +10,7 @@ export const QUICK_BY_FOLDER: Readonly<Record<string, readonly string[]>> = {
     "gossip/antientropy/session",
     "gossip/discovery/{finder,notation}",
   ],
-  "src/core/kernel": ["replica/changes", "crdt/version-vector"],
+  "src/kernel": ["replica/changes", "crdt/version-vector"],
   "src/core/conflicts": ["core/conflicts/{ancestry,proposal}"],
   "src/core/raft": ["core/raft/{history,safety,stories}"],
   "src/core/metadata": ["core/metadata/{checks,levels,past,rotation,versions}"],

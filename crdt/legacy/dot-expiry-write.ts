@@ -1,4 +1,4 @@
-import type { ActorId } from "../../src/core/kernel/ids.ts";
+import type { ActorId } from "../../src/kernel/ids.ts";
 import { type Dot, distinctDots, dotKey, withoutDots } from "../dot.ts";
 import type { Add } from "../entry.ts";
 import { classifyExpired, NOTHING_EXPIRED, TooManyLives } from "../expired-values.ts";

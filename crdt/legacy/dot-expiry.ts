@@ -1,4 +1,4 @@
-import type { ActorId } from "../../src/core/kernel/ids.ts";
+import type { ActorId } from "../../src/kernel/ids.ts";
 import type { ExpiryContent } from "../content.ts";
 import { compareSeen } from "../content.ts";
 import type { Dot, DotKey } from "../dot.ts";

@@ -1,4 +1,4 @@
-import { levelWith } from "../../src/core/kernel/features.ts";
+import { levelWith } from "../../src/kernel/features.ts";
 
 // Names that earlier releases exported from `starlingdb/crdt`. Programs that import them keep working. Our own code
 // uses the current names, and asks for features with `hasFeature`.

@@ -1,5 +1,5 @@
-import { assertNever } from "../../src/core/kernel/assert.ts";
-import { equalBytes } from "../../src/core/kernel/bytes.ts";
+import { assertNever } from "../../src/kernel/assert.ts";
+import { equalBytes } from "../../src/kernel/bytes.ts";
 import type { LeafSums } from "./merkle.ts";
 import { differingChildren } from "./merkle.ts";
 

@@ -1,4 +1,4 @@
-import { InputError } from "../../src/core/kernel/assert.ts";
+import { InputError } from "../../src/kernel/assert.ts";
 
 // Reads the JSON responses of service registries. The responses may be hostile: every field may be missing or have another type.
 

@@ -1,4 +1,4 @@
-import { InputError } from "../../src/core/kernel/assert.ts";
+import { InputError } from "../../src/kernel/assert.ts";
 import { canonicalHost, type Endpoint, ipToBytes } from "../wire/address.ts";
 import { fieldOf, listOf, parseJson, textOf } from "./json.ts";
 import type { Ranked } from "./machine.ts";

@@ -1,5 +1,5 @@
-import { assert, assertNever, present } from "../../src/core/kernel/assert.ts";
-import type { Rng } from "../../src/core/kernel/rng.ts";
+import { assert, assertNever, present } from "../../src/kernel/assert.ts";
+import type { Rng } from "../../src/kernel/rng.ts";
 import { type Endpoint, endpointKey } from "../wire/address.ts";
 
 // Seed discovery as a pure state machine; drivers/seed-finder.ts does its I/O.

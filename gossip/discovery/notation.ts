@@ -1,5 +1,5 @@
-import { InputError } from "../../src/core/kernel/assert.ts";
-import { splitHostPort } from "../../src/core/kernel/host-port.ts";
+import { InputError } from "../../src/kernel/assert.ts";
+import { splitHostPort } from "../../src/kernel/host-port.ts";
 import { canonicalHost, type Endpoint, ipToBytes } from "../wire/address.ts";
 
 // Parses the notation of seeds: addresses, DNS names and service registries.

@@ -1,4 +1,4 @@
-import { InputError } from "../../src/core/kernel/assert.ts";
+import { InputError } from "../../src/kernel/assert.ts";
 import type { Env, Timer } from "../../src/runtime/env/env.ts";
 import { canonicalHost, ipToBytes, isLoopback } from "../index.ts";
 

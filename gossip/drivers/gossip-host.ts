@@ -1,4 +1,4 @@
-import { assertNever, InputError, present } from "../../src/core/kernel/assert.ts";
+import { assertNever, InputError, present } from "../../src/kernel/assert.ts";
 import type { Address, DatagramSocket, Listener } from "../../src/runtime/env/env.ts";
 import { formatAddress } from "../../src/runtime/env/env.ts";
 import { type LookupSource, parseSeed, type SeedSource } from "../discovery/notation.ts";

@@ -1,6 +1,6 @@
-import { InputError } from "../../src/core/kernel/assert.ts";
-import { utf8 } from "../../src/core/kernel/bytes.ts";
-import { parseActorId, startOfActor } from "../../src/core/kernel/ids.ts";
+import { InputError } from "../../src/kernel/assert.ts";
+import { utf8 } from "../../src/kernel/bytes.ts";
+import { parseActorId, startOfActor } from "../../src/kernel/ids.ts";
 import type { Address, Env } from "../../src/runtime/env/env.ts";
 import { isName, parseSeed } from "../discovery/notation.ts";
 import {

@@ -1,4 +1,4 @@
-import { InputError } from "../../src/core/kernel/assert.ts";
+import { InputError } from "../../src/kernel/assert.ts";
 import type { Stream, Timer } from "../../src/runtime/env/env.ts";
 import {
   canonicalHost,

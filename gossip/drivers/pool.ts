@@ -1,13 +1,13 @@
 // The public interface of the gossip library, `starlingdb/gossip`: `joinPool` starts a SWIM member on real sockets. The state machine
 // alone, without clock and sockets, is `starlingdb/gossip/machine`.
 
-import { parseAesKey } from "../../src/core/kernel/aead.ts";
+import { parseAesKey } from "../../src/kernel/aead.ts";
 import { type Log, parseAddress } from "../../src/runtime/env/env.ts";
 import { makeRealEnv } from "../../src/runtime/env/real/env.ts";
 import { PROFILES, type Profile, type ProfileName } from "../index.ts";
 import { type GossipHost, type LookupConfig, type MemberEvent, startGossip } from "./gossip-host.ts";
 
-export { InputError } from "../../src/core/kernel/assert.ts";
+export { InputError } from "../../src/kernel/assert.ts";
 export { estimatedRttMs, PROFILES, type Profile, type ProfileName } from "../index.ts";
 export type {
   GossipFigures,

@@ -1,4 +1,4 @@
-import { assertNever } from "../../src/core/kernel/assert.ts";
+import { assertNever } from "../../src/kernel/assert.ts";
 import { type Address, type Env, formatAddress, type HttpGetResponse, type Timer } from "../../src/runtime/env/env.ts";
 import { consulAddresses, consulPath } from "../discovery/consul.ts";
 import { sliceAddresses, slicesPath, statusMessage } from "../discovery/kubernetes.ts";

@@ -1,6 +1,6 @@
-import { assert } from "../../src/core/kernel/assert.ts";
-import { parseActorId, startOfActor } from "../../src/core/kernel/ids.ts";
-import type { Rng } from "../../src/core/kernel/rng.ts";
+import { assert } from "../../src/kernel/assert.ts";
+import { parseActorId, startOfActor } from "../../src/kernel/ids.ts";
+import type { Rng } from "../../src/kernel/rng.ts";
 import { type Endpoint, sameEndpoint } from "../wire/address.ts";
 import { type Ack, type Alive, encodeMessage, type Message } from "../wire/messages.ts";
 import { COMPOUND_PART_BYTES } from "../wire/packet.ts";

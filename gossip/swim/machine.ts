@@ -1,6 +1,6 @@
-import { assert, assertNever } from "../../src/core/kernel/assert.ts";
-import { EMPTY_BYTES } from "../../src/core/kernel/bytes.ts";
-import type { Rng } from "../../src/core/kernel/rng.ts";
+import { assert, assertNever } from "../../src/kernel/assert.ts";
+import { EMPTY_BYTES } from "../../src/kernel/bytes.ts";
+import type { Rng } from "../../src/kernel/rng.ts";
 import type { Endpoint } from "../wire/address.ts";
 import type { Message } from "../wire/messages.ts";
 import type { StreamMessage } from "../wire/stream.ts";

@@ -1,6 +1,6 @@
-import { assert } from "../../src/core/kernel/assert.ts";
-import { equalBytes } from "../../src/core/kernel/bytes.ts";
-import { type Rng, shuffle } from "../../src/core/kernel/rng.ts";
+import { assert } from "../../src/kernel/assert.ts";
+import { equalBytes } from "../../src/kernel/bytes.ts";
+import { type Rng, shuffle } from "../../src/kernel/rng.ts";
 import { type Endpoint, endpointKey, sameEndpoint } from "../wire/address.ts";
 import type { Coordinate } from "../wire/serf.ts";
 import { decodeTags } from "../wire/tags.ts";

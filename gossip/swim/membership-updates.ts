@@ -1,4 +1,4 @@
-import { equalBytes } from "../../src/core/kernel/bytes.ts";
+import { equalBytes } from "../../src/kernel/bytes.ts";
 import { type Endpoint, sameEndpoint } from "../wire/address.ts";
 import type { Alive, Dead, Message, NodeState, Suspect } from "../wire/messages.ts";
 import { decodeTags } from "../wire/tags.ts";

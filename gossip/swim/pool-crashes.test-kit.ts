@@ -1,4 +1,4 @@
-import { seededRng } from "../../src/core/kernel/rng.ts";
+import { seededRng } from "../../src/kernel/rng.ts";
 import { Pool, type PoolOptions } from "./pool.test-kit.ts";
 
 // Experiments on the simulated pool that measure how fast a crash is detected, and how fast all members learn of it.

@@ -1,4 +1,4 @@
-import { EMPTY_BYTES } from "../../src/core/kernel/bytes.ts";
+import { EMPTY_BYTES } from "../../src/kernel/bytes.ts";
 import { Envelope } from "../wire/envelope.ts";
 import type { Message } from "../wire/messages.ts";
 import { encodePacket } from "../wire/packet.ts";

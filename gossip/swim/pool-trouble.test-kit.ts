@@ -1,4 +1,4 @@
-import { seededRng } from "../../src/core/kernel/rng.ts";
+import { seededRng } from "../../src/kernel/rng.ts";
 import { Pool, type PoolOptions } from "./pool.test-kit.ts";
 
 // Experiments on the simulated pool under packet loss, stalls, slow members and network partitions.

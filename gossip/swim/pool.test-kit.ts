@@ -1,7 +1,7 @@
-import { present } from "../../src/core/kernel/assert.ts";
-import { EMPTY_BYTES } from "../../src/core/kernel/bytes.ts";
-import { fnv1a, type Sha256 } from "../../src/core/kernel/hashing.ts";
-import { type Rng, seededRng } from "../../src/core/kernel/rng.ts";
+import { present } from "../../src/kernel/assert.ts";
+import { EMPTY_BYTES } from "../../src/kernel/bytes.ts";
+import { fnv1a, type Sha256 } from "../../src/kernel/hashing.ts";
+import { type Rng, seededRng } from "../../src/kernel/rng.ts";
 import type { Endpoint } from "../wire/address.ts";
 import type { Message, NodeState } from "../wire/messages.ts";
 import { PACKET_BYTES } from "../wire/packet.ts";

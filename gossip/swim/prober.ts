@@ -1,4 +1,4 @@
-import { EMPTY_BYTES } from "../../src/core/kernel/bytes.ts";
+import { EMPTY_BYTES } from "../../src/kernel/bytes.ts";
 import { type Endpoint, endpointKey, sameEndpoint } from "../wire/address.ts";
 import type { Ack, IndirectPing, Message, Nack, Ping } from "../wire/messages.ts";
 import { decodeCoordinate } from "../wire/serf.ts";

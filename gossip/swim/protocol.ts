@@ -1,4 +1,4 @@
-import type { Sha256 } from "../../src/core/kernel/hashing.ts";
+import type { Sha256 } from "../../src/kernel/hashing.ts";
 import type { Endpoint } from "../wire/address.ts";
 import type { Keyring } from "../wire/keyring.ts";
 import type { Message, Ping, User } from "../wire/messages.ts";

@@ -1,4 +1,4 @@
-import type { Rng } from "../../src/core/kernel/rng.ts";
+import type { Rng } from "../../src/kernel/rng.ts";
 import { type Endpoint, endpointKey, ipToBytes } from "../wire/address.ts";
 import type { NodeState } from "../wire/messages.ts";
 import type { PushPull, StreamMessage } from "../wire/stream.ts";

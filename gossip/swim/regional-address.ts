@@ -1,4 +1,4 @@
-import { splitHostPort } from "../../src/core/kernel/host-port.ts";
+import { splitHostPort } from "../../src/kernel/host-port.ts";
 import { canonicalHost, type Endpoint, ipToBytes } from "../wire/address.ts";
 
 // Addresses by region, for members behind NAT.

@@ -1,5 +1,5 @@
-import { InputError } from "../../src/core/kernel/assert.ts";
-import { toBase64, toHex } from "../../src/core/kernel/bytes.ts";
+import { InputError } from "../../src/kernel/assert.ts";
+import { toBase64, toHex } from "../../src/kernel/bytes.ts";
 import { type Endpoint, ipToBytes, ipToText } from "../wire/address.ts";
 import type { Keyring } from "../wire/keyring.ts";
 import { COMPOUND_PART_BYTES } from "../wire/packet.ts";

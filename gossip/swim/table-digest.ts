@@ -1,5 +1,5 @@
-import { concatBytes, equalBytes } from "../../src/core/kernel/bytes.ts";
-import type { Sha256 } from "../../src/core/kernel/hashing.ts";
+import { concatBytes, equalBytes } from "../../src/kernel/bytes.ts";
+import type { Sha256 } from "../../src/kernel/hashing.ts";
 import { writeNodeState } from "../wire/messages.ts";
 import { MsgpackWriter } from "../wire/msgpack.ts";
 import type { PushPull, StreamMessage } from "../wire/stream.ts";

@@ -1,4 +1,4 @@
-import type { Rng } from "../../src/core/kernel/rng.ts";
+import type { Rng } from "../../src/kernel/rng.ts";
 import { type Coordinate, DIMENSIONS } from "../wire/serf.ts";
 
 // Vivaldi network coordinates (Dabek et al. 2004), which estimate the round trip between any two members without measuring it.

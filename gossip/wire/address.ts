@@ -1,4 +1,4 @@
-import { isLoopbackHost } from "../../src/core/kernel/host-port.ts";
+import { isLoopbackHost } from "../../src/kernel/host-port.ts";
 
 // Converts literal IP addresses between bytes and canonical text, so that two spellings of an address never count as two members.
 

@@ -1,5 +1,5 @@
-import { InputError } from "../../src/core/kernel/assert.ts";
-import { concatBytes, EMPTY_BYTES, utf8 } from "../../src/core/kernel/bytes.ts";
+import { InputError } from "../../src/kernel/assert.ts";
+import { concatBytes, EMPTY_BYTES, utf8 } from "../../src/kernel/bytes.ts";
 import { ENCRYPTION_BYTES, encryptedBytes, type Keyring } from "./keyring.ts";
 import { compress, decompress } from "./lzw.ts";
 import { TYPE } from "./messages.ts";

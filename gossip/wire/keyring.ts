@@ -1,6 +1,6 @@
-import type { Aead } from "../../src/core/kernel/aead.ts";
-import { InputError } from "../../src/core/kernel/assert.ts";
-import { concatBytes, equalBytes } from "../../src/core/kernel/bytes.ts";
+import type { Aead } from "../../src/kernel/aead.ts";
+import { InputError } from "../../src/kernel/assert.ts";
+import { concatBytes, equalBytes } from "../../src/kernel/bytes.ts";
 import { reject } from "./msgpack.ts";
 
 // Gossip encryption in memberlist's format, with key rotation. In the library's public names, to "seal" is to encrypt.

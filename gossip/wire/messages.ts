@@ -1,4 +1,4 @@
-import { assert, assertNever } from "../../src/core/kernel/assert.ts";
+import { assert, assertNever } from "../../src/kernel/assert.ts";
 import { type Endpoint, ipToBytes, ipToText } from "./address.ts";
 import { Fields, MsgpackReader, MsgpackWriter, reject } from "./msgpack.ts";
 

@@ -1,5 +1,5 @@
-import { assert, InputError } from "../../src/core/kernel/assert.ts";
-import { fromUtf8, utf8, Writer } from "../../src/core/kernel/bytes.ts";
+import { assert, InputError } from "../../src/kernel/assert.ts";
+import { fromUtf8, utf8, Writer } from "../../src/kernel/bytes.ts";
 
 // A MessagePack codec for memberlist's old dialect.
 

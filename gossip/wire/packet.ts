@@ -1,5 +1,5 @@
-import { InputError } from "../../src/core/kernel/assert.ts";
-import { concatBytes } from "../../src/core/kernel/bytes.ts";
+import { InputError } from "../../src/kernel/assert.ts";
+import { concatBytes } from "../../src/kernel/bytes.ts";
 import { type Envelope, readCompressed } from "./envelope.ts";
 import { decodeMessage, encodeMessage, type Message, TYPE } from "./messages.ts";
 import { MsgpackReader, reject } from "./msgpack.ts";

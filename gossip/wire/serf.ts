@@ -1,4 +1,4 @@
-import { assertNever, InputError } from "../../src/core/kernel/assert.ts";
+import { assertNever, InputError } from "../../src/kernel/assert.ts";
 import { Fields, MsgpackReader, MsgpackWriter, reject } from "./msgpack.ts";
 
 // The codec of the messages that serf puts into memberlist's user messages. Each consists of a type byte and a map.

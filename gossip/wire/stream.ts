@@ -1,5 +1,5 @@
-import { assertNever, InputError } from "../../src/core/kernel/assert.ts";
-import { concatBytes } from "../../src/core/kernel/bytes.ts";
+import { assertNever, InputError } from "../../src/kernel/assert.ts";
+import { concatBytes } from "../../src/kernel/bytes.ts";
 import { type Envelope, readCompressed } from "./envelope.ts";
 import {
   type Ack,

@@ -1,5 +1,5 @@
-import { InputError } from "../../src/core/kernel/assert.ts";
-import { fromUtf8 } from "../../src/core/kernel/bytes.ts";
+import { InputError } from "../../src/kernel/assert.ts";
+import { fromUtf8 } from "../../src/kernel/bytes.ts";
 import { MAX_META_BYTES } from "./messages.ts";
 import { MsgpackReader, MsgpackWriter } from "./msgpack.ts";
 

@@ -1,6 +1,6 @@
 import { inspect } from "node:util";
 import { CommanderError } from "commander";
-import { InputError } from "../core/kernel/assert.ts";
+import { InputError } from "../kernel/assert.ts";
 import { withSourceLines } from "../source-lines.ts";
 import { CliError, EXIT, linesOfProblem } from "./framework/exit.ts";
 import { Ended } from "./framework/signals.ts";

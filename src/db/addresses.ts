@@ -1,4 +1,4 @@
-import { InputError } from "../core/kernel/assert.ts";
+import { InputError } from "../kernel/assert.ts";
 import { type Address, formatAddress, parseAddress } from "../runtime/env/env.ts";
 import type { Context } from "./context.ts";
 import type { DatabaseDeps } from "./deps.ts";

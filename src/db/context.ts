@@ -1,4 +1,4 @@
-import type { Span } from "../core/kernel/span.ts";
+import type { Span } from "../kernel/span.ts";
 import type { StalenessBound } from "../replica/api.ts";
 import type { Principal } from "../security/auth/principal.ts";
 import type { RequestBudget } from "./request-budget.ts";

@@ -1,7 +1,7 @@
-import { InputError } from "../core/kernel/assert.ts";
-import { isWellFormed, utf8 } from "../core/kernel/bytes.ts";
-import { isMarkKey } from "../core/kernel/device-mark-keys.ts";
-import { memoizeLast } from "../core/kernel/memoize-last.ts";
+import { InputError } from "../kernel/assert.ts";
+import { isWellFormed, utf8 } from "../kernel/bytes.ts";
+import { isMarkKey } from "../kernel/device-mark-keys.ts";
+import { memoizeLast } from "../kernel/memoize-last.ts";
 
 // Validates the bucket names and keys that clients send, and the reason that a client may attach to a write.
 

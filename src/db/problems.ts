@@ -1,7 +1,7 @@
 import { HasBounds, OutOfBounds } from "../../crdt/index.ts";
 import { OutcomeUnknown, RaftRefusal } from "../cluster/control-plane/api.ts";
-import { InputError } from "../core/kernel/assert.ts";
-import { ProblemError } from "../core/kernel/problem-error.ts";
+import { InputError } from "../kernel/assert.ts";
+import { ProblemError } from "../kernel/problem-error.ts";
 import { StoreFailedError, Unavailable } from "../replica/api.ts";
 import { isSafe } from "./values/json.ts";
 

@@ -1,5 +1,5 @@
-import { InputError } from "../core/kernel/assert.ts";
-import type { MemorySizes } from "../core/kernel/memory-sizes.ts";
+import { InputError } from "../kernel/assert.ts";
+import type { MemorySizes } from "../kernel/memory-sizes.ts";
 import { Unavailable } from "../replica/types/unavailable.ts";
 import type { Limits } from "../runtime/config/types.ts";
 import { receivedBytesMax, requestWeightMax, SMALL_WEIGHT, totalWeightMax } from "./request-limits.ts";

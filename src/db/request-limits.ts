@@ -1,4 +1,4 @@
-import type { MemorySizes } from "../core/kernel/memory-sizes.ts";
+import type { MemorySizes } from "../kernel/memory-sizes.ts";
 import type { Limits } from "../runtime/config/types.ts";
 
 // How much memory requests may take, and what their parts weigh. A weight is an estimate of bytes on the JavaScript heap.
@@ -6,7 +6,7 @@ import type { Limits } from "../runtime/config/types.ts";
 // The size of a body says little about its cost: the 3 bytes of `{},` become 64, and the 6 bytes of a set's element become
 // 600 while they are written. So a request is charged for each part before that part is built.
 //
-// src/core/kernel/memory-sizes.ts derives the budgets from the node's memory.
+// src/kernel/memory-sizes.ts derives the budgets from the node's memory.
 
 const MIB = 2 ** 20;
 

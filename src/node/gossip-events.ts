@@ -1,6 +1,6 @@
 import type { GossipHost, MemberEvent } from "../../gossip/drivers/gossip-host.ts";
 import { CHUNKS_TAG, type NodeChunks } from "../cluster/placement/shards/node-chunks.ts";
-import type { NodeId } from "../core/kernel/ids.ts";
+import type { NodeId } from "../kernel/ids.ts";
 import type { PeerReports } from "../replica/peers/readiness.ts";
 import type { HealthReports } from "../replica/status/health-reports.ts";
 import type { GossipState } from "./gossip-state.ts";

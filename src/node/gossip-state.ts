@@ -1,7 +1,7 @@
 import { KEYS_MAX } from "../../gossip/index.ts";
-import { parseAesKey } from "../core/kernel/aead.ts";
-import { InputError } from "../core/kernel/assert.ts";
-import { equalBytes, toBase64 } from "../core/kernel/bytes.ts";
+import { parseAesKey } from "../kernel/aead.ts";
+import { InputError } from "../kernel/assert.ts";
+import { equalBytes, toBase64 } from "../kernel/bytes.ts";
 import type { LocalState } from "../replica/api.ts";
 import type { Config } from "../runtime/config/types.ts";
 import type { Env, Timer } from "../runtime/env/env.ts";

@@ -1,5 +1,5 @@
 import type { Cell, Dot, Entry, Layout } from "../../crdt/index.ts";
-import type { ActorId, NodeId, Region } from "../core/kernel/ids.ts";
+import type { ActorId, NodeId, Region } from "../kernel/ids.ts";
 import type { JournalRecord, KeyRange, OpeningCount, OpeningPlace, OpeningRange, RowKey } from "../storage/store.ts";
 import type { Reclaimed } from "./escrow/stock-reclaim.ts";
 import type { StockWatch } from "./escrow/stock-watch.ts";
@@ -105,7 +105,7 @@ export interface ReplicaApi {
   read(key: RowKey): Promise<ReadResult>;
   /** Rows in key order.
    *  @param withMarks here and below: true if the marks of devices count as records
-   *  (core/kernel/device-mark-keys.ts) */
+   *  (kernel/device-mark-keys.ts) */
   scan(range: KeyRange, withMarks?: boolean): Promise<Page>;
   buckets(): Promise<{ bucket: string; rows: number }[]>;
   /** Who deleted an absent key last, as far as this node remembers. */

@@ -1,6 +1,6 @@
 import { type Dot, dotKey, lastSeq, namesSomething, type Row } from "../../crdt/index.ts";
-import { present } from "../core/kernel/assert.ts";
-import type { ActorId } from "../core/kernel/ids.ts";
+import { present } from "../kernel/assert.ts";
+import type { ActorId } from "../kernel/ids.ts";
 import { type ClientWrite, type Program, type ProgramRows, RefusedItem, type WriteResult } from "./api.ts";
 import { mayMissShares } from "./escrow/moved-shares.ts";
 import { mayNeedShares } from "./escrow/share-transfers.ts";

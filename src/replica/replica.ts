@@ -1,6 +1,6 @@
 import type { Dot, Entry, Layout, VersionVector } from "../../crdt/index.ts";
-import { isMarkKey } from "../core/kernel/device-mark-keys.ts";
-import type { ActorId, NodeId, Region } from "../core/kernel/ids.ts";
+import { isMarkKey } from "../kernel/device-mark-keys.ts";
+import type { ActorId, NodeId, Region } from "../kernel/ids.ts";
 import { nextTurn } from "../runtime/async/sleep.ts";
 import { pollUntil } from "../runtime/async/timeout.ts";
 import type { PeerListener } from "../runtime/transport/listener.ts";

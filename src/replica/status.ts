@@ -1,4 +1,4 @@
-import { toHex } from "../core/kernel/bytes.ts";
+import { toHex } from "../kernel/bytes.ts";
 import type { Store } from "../storage/store.ts";
 import type { LogRetention } from "./gc/log-retention.ts";
 import type { DiskSpaceMonitor } from "./limits/disk-space.ts";

@@ -1,8 +1,8 @@
 import type { Layout, Row, VersionVector } from "../../crdt/index.ts";
 import type { Policies } from "../core/conflicts/policy.ts";
-import { present } from "../core/kernel/assert.ts";
-import type { NodeId } from "../core/kernel/ids.ts";
-import { sizesOf } from "../core/kernel/memory-sizes.ts";
+import { present } from "../kernel/assert.ts";
+import type { NodeId } from "../kernel/ids.ts";
+import { sizesOf } from "../kernel/memory-sizes.ts";
 import type { Config } from "../runtime/config/types.ts";
 import type { Address, Env, Stream } from "../runtime/env/env.ts";
 import { Dialer } from "../runtime/transport/dialer.ts";

@@ -1,5 +1,5 @@
-import { assert, InternalError } from "../core/kernel/assert.ts";
-import { isWellFormed } from "../core/kernel/bytes.ts";
+import { assert, InternalError } from "../kernel/assert.ts";
+import { isWellFormed } from "../kernel/bytes.ts";
 import type { Commit } from "./store.ts";
 
 // The preconditions of a commit, shared by all stores so that they refuse the same mistakes.

@@ -1,6 +1,6 @@
 import { crc32 } from "node:zlib";
-import { assert } from "../core/kernel/assert.ts";
-import { EMPTY_BYTES } from "../core/kernel/bytes.ts";
+import { assert } from "../kernel/assert.ts";
+import { EMPTY_BYTES } from "../kernel/bytes.ts";
 import { DamagedError } from "./store-errors.ts";
 
 // End-to-end checksums, against silent corruption by the disk.

@@ -1,5 +1,3 @@
-import { assert, InputError } from "../core/kernel/assert.ts";
-import { Reader, Writer } from "../core/kernel/bytes.ts";
 import {
   malformed,
   readFlag,
@@ -12,6 +10,8 @@ import {
 } from "../core/raft/codec.ts";
 import type { HardState, Saved } from "../core/raft/core.ts";
 import type { Entry, Snapshot } from "../core/raft/log.ts";
+import { assert, InputError } from "../kernel/assert.ts";
+import { Reader, Writer } from "../kernel/bytes.ts";
 import { CHECKSUM_BYTES, checksum, verifiedBody } from "./checksum.ts";
 import type { RaftIdentity, RaftLoad, RaftSave } from "./raft-store.ts";
 

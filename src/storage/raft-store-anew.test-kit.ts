@@ -1,7 +1,7 @@
 import { expect, it } from "vitest";
-import { InputError } from "../core/kernel/assert.ts";
-import { utf8 } from "../core/kernel/bytes.ts";
 import { bootstrapState, NOTHING_SAVED, type Saved } from "../core/raft/core.ts";
+import { InputError } from "../kernel/assert.ts";
+import { utf8 } from "../kernel/bytes.ts";
 import {
   created,
   entriesOf,

@@ -1,6 +1,6 @@
-import { utf8 } from "../core/kernel/bytes.ts";
 import { NOTHING_SAVED, type Saved } from "../core/raft/core.ts";
 import type { Entry, SavedGroup, Snapshot } from "../core/raft/log.ts";
+import { utf8 } from "../kernel/bytes.ts";
 import type { RaftIdentity, RaftLoad, RaftSave, RaftStore } from "./raft-store.ts";
 
 /** The Raft store implementation under test, with hooks to simulate crashes and to inspect or damage its records. */

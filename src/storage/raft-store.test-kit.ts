@@ -1,9 +1,9 @@
 import { describe, expect, it } from "vitest";
-import { InputError } from "../core/kernel/assert.ts";
-import { equalBytes, utf8 } from "../core/kernel/bytes.ts";
-import { type Rng, seededRng } from "../core/kernel/rng.ts";
 import { bootstrapState, NOTHING_SAVED, type Saved } from "../core/raft/core.ts";
 import type { Entry } from "../core/raft/log.ts";
+import { InputError } from "../kernel/assert.ts";
+import { equalBytes, utf8 } from "../kernel/bytes.ts";
+import { type Rng, seededRng } from "../kernel/rng.ts";
 import type { RaftStore } from "./raft-store.ts";
 import { giveUpClaims, replaceClaims } from "./raft-store-anew.test-kit.ts";
 import {

@@ -1,6 +1,6 @@
-import { InputError } from "../core/kernel/assert.ts";
 import type { HardState, Saved } from "../core/raft/core.ts";
 import type { Entry, Snapshot } from "../core/raft/log.ts";
+import { InputError } from "../kernel/assert.ts";
 
 // The interface of Raft's stable storage: hard state, log and snapshot.
 

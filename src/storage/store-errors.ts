@@ -1,4 +1,4 @@
-import { InputError, InternalError } from "../core/kernel/assert.ts";
+import { InputError, InternalError } from "../kernel/assert.ts";
 
 // The errors of stores. They distinguish damaged data, which can be repaired, from failures that must stop the node (I13).
 

@@ -1,4 +1,4 @@
-import type { ActorId } from "../core/kernel/ids.ts";
+import type { ActorId } from "../kernel/ids.ts";
 import type { Commit, JournalRecord, LogRecord, RowKey, StoredRow, StoreState } from "./store.ts";
 
 export const BUCKETS = ["a", "a.b", "$s"];

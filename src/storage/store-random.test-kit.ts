@@ -1,6 +1,6 @@
 import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import type { ActorId, NodeId } from "../core/kernel/ids.ts";
+import type { ActorId, NodeId } from "../kernel/ids.ts";
 import { type Commit, commitOf, type LogRecord, type RowKey, type Store } from "./store.ts";
 import { BUCKETS, KEYS, NaiveStore, type Query, sortedState } from "./store-naive.test-kit.ts";
 import { bytesOf, EU, recordOf, rowOf, rowsInSlots, type StoreSubject, US } from "./store-subject.test-kit.ts";

@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import { MARK_KEYS } from "../core/kernel/device-mark-keys.ts";
+import { MARK_KEYS } from "../kernel/device-mark-keys.ts";
 import { commitOf } from "./store.ts";
 import {
   ALL,

@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import type { NodeId } from "../core/kernel/ids.ts";
+import type { NodeId } from "../kernel/ids.ts";
 import { commitOf, type Store } from "./store.ts";
 import {
   bytesOf,

@@ -1,5 +1,5 @@
-import { fnv1a } from "../core/kernel/hashing.ts";
-import { type ActorId, parseActorId } from "../core/kernel/ids.ts";
+import { fnv1a } from "../kernel/hashing.ts";
+import { type ActorId, parseActorId } from "../kernel/ids.ts";
 import { compareSlots } from "./key-order.ts";
 import type { LogRecord, RowRead, SlotPlace, Store } from "./store.ts";
 

@@ -1,4 +1,4 @@
-import type { ActorId, NodeId } from "../core/kernel/ids.ts";
+import type { ActorId, NodeId } from "../kernel/ids.ts";
 
 // The interface of the storage engine, so that a replica behaves the same on SQLite and in a simulation.
 
@@ -25,7 +25,7 @@ export interface Store {
    *  there is any. All parts of a document share a slot, so a page may end within a slot. */
   pageSlots(slots: SlotRange, after: SlotPlace | null, maxBytes: number): Promise<SlotPage>;
   /** Returns each bucket that has rows, sorted, with the number of its rows, and how many of those are device marks, if any
-   *  (core/kernel/device-mark-keys.ts). The counts and the listing are as of the last commit before this call, unless an index is
+   *  (kernel/device-mark-keys.ts). The counts and the listing are as of the last commit before this call, unless an index is
    *  rebuilt meanwhile. This reads a whole index, so it is not for hot paths, but later commits don't wait for it. */
   buckets(listing?: Listing): Promise<{ bucket: string; rows: number; marks?: number }[]>;
   /** Returns rows with a conflict flag after the row `after`, sorted by bucket and key. */

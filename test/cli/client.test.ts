@@ -5,7 +5,7 @@ import { CliError } from "../../src/cli/framework/exit.ts";
 import { keyPath, NodeClient } from "../../src/cli/framework/http-client.ts";
 import type { LineBlock } from "../../src/cli/import/lines.ts";
 import { importBlocks } from "../../src/cli/import/stream.ts";
-import { fromBase64Url, fromUtf8 } from "../../src/core/kernel/bytes.ts";
+import { fromBase64Url, fromUtf8 } from "../../src/kernel/bytes.ts";
 
 describe("paths of keys", () => {
   test("slashes stay, everything else is encoded", () => {

@@ -1,8 +1,8 @@
 import { expect, test } from "vitest";
 import { momentMsOf, parseAndEchoTime } from "../../src/cli/framework/arguments.ts";
 import { Output } from "../../src/cli/output/output.ts";
-import { type Precision, parseTimeMs, withPlusSign } from "../../src/core/kernel/parse-time.ts";
 import { parseExpiresMs } from "../../src/db/values/ttl.ts";
+import { type Precision, parseTimeMs, withPlusSign } from "../../src/kernel/parse-time.ts";
 
 const read = (text: string, least: Precision = "date"): string =>
   new Date(parseTimeMs(text, least, "at")).toISOString();

@@ -3,7 +3,7 @@ import { statementOf } from "../../src/api/http/sql/query.ts";
 import { exactText } from "../../src/cli/framework/exact-json.ts";
 import { csvOf } from "../../src/cli/sql/query-command.ts";
 import { parameterOf } from "../../src/cli/sql/query-values.ts";
-import { seededRng } from "../../src/core/kernel/rng.ts";
+import { seededRng } from "../../src/kernel/rng.ts";
 import { SimTables } from "../sim/tables.ts";
 import { Operator } from "./apply/kit.ts";
 

@@ -1,6 +1,6 @@
 import { describe, expect, test } from "vitest";
-import { seededRng } from "../../src/core/kernel/rng.ts";
 import type { ControlState } from "../../src/core/metadata/state.ts";
+import { seededRng } from "../../src/kernel/rng.ts";
 import { COMMANDS } from "../e2e/commands/program.ts";
 import { newestState } from "../sim/homes.ts";
 import { SimTables } from "../sim/tables.ts";

@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { seededRng } from "../../src/core/kernel/rng.ts";
+import { seededRng } from "../../src/kernel/rng.ts";
 import { newestState } from "../sim/homes.ts";
 import { SimTables } from "../sim/tables.ts";
 import { fileWith, Operator } from "./apply/kit.ts";

@@ -26,10 +26,10 @@ import {
   VALUE_DIGEST_BYTES,
   VersionVector,
 } from "../../crdt/index.ts";
-import { InputError } from "../../src/core/kernel/assert.ts";
-import { toHex } from "../../src/core/kernel/bytes.ts";
-import type { ActorId } from "../../src/core/kernel/ids.ts";
-import { makeActorId, parseNodeId } from "../../src/core/kernel/ids.ts";
+import { InputError } from "../../src/kernel/assert.ts";
+import { toHex } from "../../src/kernel/bytes.ts";
+import type { ActorId } from "../../src/kernel/ids.ts";
+import { makeActorId, parseNodeId } from "../../src/kernel/ids.ts";
 
 // ---- what there is
 

@@ -17,8 +17,8 @@ import {
   VersionVector,
   writeDots,
 } from "../../crdt/index.ts";
-import { Reader, toHex, Writer } from "../../src/core/kernel/bytes.ts";
-import type { ActorId } from "../../src/core/kernel/ids.ts";
+import { Reader, toHex, Writer } from "../../src/kernel/bytes.ts";
+import type { ActorId } from "../../src/kernel/ids.ts";
 import {
   ACTORS,
   actor,

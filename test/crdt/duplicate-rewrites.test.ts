@@ -2,8 +2,8 @@ import { expect, test } from "vitest";
 import type { Content } from "../../crdt/content.ts";
 import { countedAgain, counter } from "../../crdt/counter.ts";
 import { rejoined, splitAtDuplicates } from "../../crdt/duplicate-rewrites.ts";
-import { levelWith } from "../../src/core/kernel/features.ts";
-import type { ActorId } from "../../src/core/kernel/ids.ts";
+import { levelWith } from "../../src/kernel/features.ts";
+import type { ActorId } from "../../src/kernel/ids.ts";
 
 const [A, B] = ["a@1.00000000", "b@1.00000000"] as [ActorId, ActorId];
 const run = (plus: bigint, cancelled = 0n) => ({

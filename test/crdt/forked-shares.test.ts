@@ -1,7 +1,7 @@
 import { expect, it } from "vitest";
 import type { Cell, Dot, Row } from "../../crdt/index.ts";
 import { bounded, closeRow, dotKey, EMPTY_ROW, noteChanges, openRow, withoutDuplicates } from "../../crdt/index.ts";
-import { parseActorId } from "../../src/core/kernel/ids.ts";
+import { parseActorId } from "../../src/kernel/ids.ts";
 
 // A rolled-back node can give a version of its share to a second sale, and the first sale can return from a peer. Nodes learn of the
 // two sales in different orders, and must show the same stock.

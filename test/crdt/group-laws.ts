@@ -15,10 +15,10 @@ import {
   receiveEntry,
 } from "../../crdt/index.ts";
 import { MAX_EARLY } from "../../crdt/partition.ts";
-import { assert } from "../../src/core/kernel/assert.ts";
-import type { ActorId } from "../../src/core/kernel/ids.ts";
-import { makeActorId, parseNodeId } from "../../src/core/kernel/ids.ts";
-import { seededRng, shuffle } from "../../src/core/kernel/rng.ts";
+import { assert } from "../../src/kernel/assert.ts";
+import type { ActorId } from "../../src/kernel/ids.ts";
+import { makeActorId, parseNodeId } from "../../src/kernel/ids.ts";
+import { seededRng, shuffle } from "../../src/kernel/rng.ts";
 
 const ACTORS = ["a", "b", "c"].map((name, i) => makeActorId(parseNodeId(name), i + 1, i));
 const FLAG: Content = { kind: "flag" };

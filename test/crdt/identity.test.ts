@@ -19,7 +19,7 @@ import {
   writeContent,
 } from "../../crdt/index.ts";
 import { EMPTY_TOMBSTONE } from "../../crdt/tombstone.ts";
-import { Reader, Writer } from "../../src/core/kernel/bytes.ts";
+import { Reader, Writer } from "../../src/kernel/bytes.ts";
 import { SEED } from "../seed.ts";
 import { ACTORS, actor, big, content, dot, path, refused, same, stamp } from "./arbitraries.ts";
 

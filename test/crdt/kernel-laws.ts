@@ -21,7 +21,7 @@ import {
   tickHlc,
   type VersionVector,
 } from "../../crdt/index.ts";
-import { equalBytes, toHex, utf8 } from "../../src/core/kernel/bytes.ts";
+import { equalBytes, toHex, utf8 } from "../../src/kernel/bytes.ts";
 import { ACTORS, actor, bytes, dot, hlc, law, literal, refused, row, same, seq, text, vector } from "./arbitraries.ts";
 import { codecLaws } from "./codec-laws.ts";
 import { sha256 } from "./law-subjects.ts";

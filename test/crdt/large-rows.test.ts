@@ -24,10 +24,10 @@ import { changesBetween, withChanges } from "../../crdt/row-delta.ts";
 import { conflictsOf } from "../../src/core/conflicts/conflict.ts";
 import { staysConflictFree } from "../../src/core/conflicts/conflict-free-cache.ts";
 import { project, typeShown } from "../../src/core/conflicts/projection.ts";
-import { InputError } from "../../src/core/kernel/assert.ts";
-import { fromUtf8, utf8 } from "../../src/core/kernel/bytes.ts";
 import { representationOf } from "../../src/db/values/representation.ts";
 import { SetTexts } from "../../src/db/values/set-json-cache.ts";
+import { InputError } from "../../src/kernel/assert.ts";
+import { fromUtf8, utf8 } from "../../src/kernel/bytes.ts";
 import { ACTORS, actor, cell, law, literal, same, stamp } from "./arbitraries.ts";
 import { RUNS, sha256 } from "./law-subjects.ts";
 

@@ -12,8 +12,8 @@ import {
   slotTypeOf,
 } from "../../crdt/index.ts";
 import type { LawSubject, LawTools } from "../../crdt/replicas.test-kit.ts";
-import { assertNever } from "../../src/core/kernel/assert.ts";
-import { toHex } from "../../src/core/kernel/bytes.ts";
+import { assertNever } from "../../src/kernel/assert.ts";
+import { toHex } from "../../src/kernel/bytes.ts";
 import { NaiveTwin } from "./twin.ts";
 
 /** Cases for each law. The long run: LAW_RUNS=10000 npx vitest run test/crdt */

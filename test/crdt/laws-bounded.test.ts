@@ -12,9 +12,9 @@ import {
   withReserves,
 } from "../../crdt/index.ts";
 import { Replica } from "../../crdt/replicas.test-kit.ts";
-import { present } from "../../src/core/kernel/assert.ts";
-import { makeActorId, parseNodeId } from "../../src/core/kernel/ids.ts";
-import { type Rng, seededRng } from "../../src/core/kernel/rng.ts";
+import { present } from "../../src/kernel/assert.ts";
+import { makeActorId, parseNodeId } from "../../src/kernel/ids.ts";
+import { type Rng, seededRng } from "../../src/kernel/rng.ts";
 import { lawTools, RUNS, subjects } from "./law-subjects.ts";
 
 /** Each is dearer than a case of a law. */

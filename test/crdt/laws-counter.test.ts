@@ -2,7 +2,7 @@ import { describe, expect, it } from "vitest";
 import { lawsOf } from "../../crdt/contract.test-kit.ts";
 import { admitEntry, counter, type Entry, type Op, planWrite } from "../../crdt/index.ts";
 import { Play, Replica } from "../../crdt/replicas.test-kit.ts";
-import { makeActorId, parseNodeId } from "../../src/core/kernel/ids.ts";
+import { makeActorId, parseNodeId } from "../../src/kernel/ids.ts";
 import { lawTools, RUNS, subjects } from "./law-subjects.ts";
 
 describe("laws of the counter", () => {

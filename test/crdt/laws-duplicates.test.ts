@@ -19,7 +19,7 @@ import {
   set,
   withoutDuplicates,
 } from "../../crdt/index.ts";
-import { toHex, utf8 } from "../../src/core/kernel/bytes.ts";
+import { toHex, utf8 } from "../../src/kernel/bytes.ts";
 import { ACTORS } from "./arbitraries.ts";
 import { RUNS } from "./law-subjects.ts";
 

@@ -15,10 +15,10 @@ import {
 } from "../../crdt/index.ts";
 import { NEVER } from "../../crdt/phases.ts";
 import { EMPTY_TOMBSTONE } from "../../crdt/tombstone.ts";
-import { present } from "../../src/core/kernel/assert.ts";
-import { levelWith } from "../../src/core/kernel/features.ts";
-import { parseNodeId } from "../../src/core/kernel/ids.ts";
-import { seededRng } from "../../src/core/kernel/rng.ts";
+import { present } from "../../src/kernel/assert.ts";
+import { levelWith } from "../../src/kernel/features.ts";
+import { parseNodeId } from "../../src/kernel/ids.ts";
+import { seededRng } from "../../src/kernel/rng.ts";
 import { planBeside } from "../../src/replica/migration/plan.ts";
 import { forEachSeed, nameSeeds, seedsFor } from "../seed.ts";
 import { Disk, MergingShop, Run } from "./share-merge-model.ts";

@@ -26,9 +26,9 @@ import {
   withoutDuplicates,
   withWaiting,
 } from "../../crdt/index.ts";
-import { InputError, present } from "../../src/core/kernel/assert.ts";
-import { toHex, utf8 } from "../../src/core/kernel/bytes.ts";
-import { type Rng, seededRng } from "../../src/core/kernel/rng.ts";
+import { InputError, present } from "../../src/kernel/assert.ts";
+import { toHex, utf8 } from "../../src/kernel/bytes.ts";
+import { type Rng, seededRng } from "../../src/kernel/rng.ts";
 import { ACTORS } from "./arbitraries.ts";
 import { RUNS } from "./law-subjects.ts";
 

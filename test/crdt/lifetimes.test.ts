@@ -33,10 +33,10 @@ import {
 } from "../../crdt/index.ts";
 import { Replica } from "../../crdt/replicas.test-kit.ts";
 import { project } from "../../src/core/conflicts/projection.ts";
-import { fromUtf8, utf8 } from "../../src/core/kernel/bytes.ts";
-import { LEVEL_KNOWN, levelWith } from "../../src/core/kernel/features.ts";
-import { makeActorId, parseNodeId } from "../../src/core/kernel/ids.ts";
-import { seededRng } from "../../src/core/kernel/rng.ts";
+import { fromUtf8, utf8 } from "../../src/kernel/bytes.ts";
+import { LEVEL_KNOWN, levelWith } from "../../src/kernel/features.ts";
+import { makeActorId, parseNodeId } from "../../src/kernel/ids.ts";
+import { seededRng } from "../../src/kernel/rng.ts";
 import { valuesToCarry } from "../../src/replica/migration/values.ts";
 import { seedsFor } from "../seed.ts";
 

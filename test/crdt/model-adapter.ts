@@ -3,10 +3,10 @@
 
 import type { Cell, Dot, Entry, Op, Row } from "../../crdt/index.ts";
 import { dotKey, joinAnswers, lastSeq, planWrite, SEQ_LIMIT, VersionVector } from "../../crdt/index.ts";
-import { assert, present } from "../../src/core/kernel/assert.ts";
-import { fromUtf8, utf8 } from "../../src/core/kernel/bytes.ts";
-import type { ActorId } from "../../src/core/kernel/ids.ts";
-import { makeActorId, parseNodeId } from "../../src/core/kernel/ids.ts";
+import { assert, present } from "../../src/kernel/assert.ts";
+import { fromUtf8, utf8 } from "../../src/kernel/bytes.ts";
+import type { ActorId } from "../../src/kernel/ids.ts";
+import { makeActorId, parseNodeId } from "../../src/kernel/ids.ts";
 import { type Holdings, LEAVES, PartitionHost, poolVerdict, type Verdict } from "./partition-host.ts";
 
 export type ModelDot = number;

@@ -3,10 +3,10 @@
 
 import type { Dot, DotKey, Entry, Op, Row, Seen, TravellingRow } from "../../crdt/index.ts";
 import { includes, joinAnswers, planWrite, VersionVector } from "../../crdt/index.ts";
-import { assertNever, present } from "../../src/core/kernel/assert.ts";
-import { utf8 } from "../../src/core/kernel/bytes.ts";
-import type { ActorId } from "../../src/core/kernel/ids.ts";
-import { makeActorId, parseNodeId } from "../../src/core/kernel/ids.ts";
+import { assertNever, present } from "../../src/kernel/assert.ts";
+import { utf8 } from "../../src/kernel/bytes.ts";
+import type { ActorId } from "../../src/kernel/ids.ts";
+import { makeActorId, parseNodeId } from "../../src/kernel/ids.ts";
 import { learnUpTo } from "./partition-faults.ts";
 import type { Copy, Known, Verdict } from "./partition-host.ts";
 import { LEAVES, leafOfKey, PartitionHost } from "./partition-host.ts";

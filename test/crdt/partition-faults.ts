@@ -1,9 +1,9 @@
 // What goes wrong in the world: links, processes, disks; and what operators do: configurations, force removal, closing.
 
 import { SEQ_LIMIT } from "../../crdt/index.ts";
-import { present } from "../../src/core/kernel/assert.ts";
-import type { ActorId } from "../../src/core/kernel/ids.ts";
-import { nodeOfActor } from "../../src/core/kernel/ids.ts";
+import { present } from "../../src/kernel/assert.ts";
+import type { ActorId } from "../../src/kernel/ids.ts";
+import { nodeOfActor } from "../../src/kernel/ids.ts";
 import type { Env, EnvNode } from "./partition-env.ts";
 import { leafOfKey, PartitionHost, poolVerdict } from "./partition-host.ts";
 import type { StepOf } from "./partition-steps.ts";

@@ -35,8 +35,8 @@ import {
   VersionVector,
   wantsSnapshot,
 } from "../../crdt/index.ts";
-import { fnv1a } from "../../src/core/kernel/hashing.ts";
-import type { ActorId } from "../../src/core/kernel/ids.ts";
+import { fnv1a } from "../../src/kernel/hashing.ts";
+import type { ActorId } from "../../src/kernel/ids.ts";
 
 export const LEAVES: readonly number[] = [0, 1];
 export const leafOfKey = (key: string): number => Number(key.slice(1)) % LEAVES.length;

@@ -28,10 +28,10 @@ import {
   wantsSnapshot,
 } from "../../crdt/index.ts";
 import { MAX_EARLY, MAX_EARLY_REMOVES } from "../../crdt/partition.ts";
-import { InternalError } from "../../src/core/kernel/assert.ts";
-import type { ActorId } from "../../src/core/kernel/ids.ts";
-import { makeActorId, parseNodeId } from "../../src/core/kernel/ids.ts";
-import { seededRng, shuffle } from "../../src/core/kernel/rng.ts";
+import { InternalError } from "../../src/kernel/assert.ts";
+import type { ActorId } from "../../src/kernel/ids.ts";
+import { makeActorId, parseNodeId } from "../../src/kernel/ids.ts";
+import { seededRng, shuffle } from "../../src/kernel/rng.ts";
 
 const ACTORS = ["a", "b", "c"].map((name, i) => makeActorId(parseNodeId(name), i + 1, i));
 const actor: fc.Arbitrary<ActorId> = fc.constantFrom(...ACTORS);

@@ -3,7 +3,7 @@
 
 import type { Dot, DotKey, Entry, VersionVector } from "../../crdt/index.ts";
 import { addedCells, dotKey, includes } from "../../crdt/index.ts";
-import type { ActorId } from "../../src/core/kernel/ids.ts";
+import type { ActorId } from "../../src/kernel/ids.ts";
 import type { Client, EnvNode } from "./partition-env.ts";
 
 export interface Violation {

@@ -1,7 +1,7 @@
 // Random schedules, swarm tested, with shrinking. Used by the test and by the mutant runner.
 
-import type { Rng } from "../../src/core/kernel/rng.ts";
-import { seededRng } from "../../src/core/kernel/rng.ts";
+import type { Rng } from "../../src/kernel/rng.ts";
+import { seededRng } from "../../src/kernel/rng.ts";
 import type { EnvOptions } from "./partition-env.ts";
 import { Env } from "./partition-env.ts";
 import { settle } from "./partition-faults.ts";

@@ -1,7 +1,7 @@
 // The steps of a schedule. A step is a kind and three numbers; equal steps give equal runs, so a schedule shrinks by
 // leaving steps out.
 
-import { present } from "../../src/core/kernel/assert.ts";
+import { present } from "../../src/kernel/assert.ts";
 import type { Env, EnvNode } from "./partition-env.ts";
 import { faults } from "./partition-faults.ts";
 import { leafOfKey } from "./partition-host.ts";

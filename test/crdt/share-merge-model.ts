@@ -30,9 +30,9 @@ import {
   withoutDuplicates,
   withWaiting,
 } from "../../crdt/index.ts";
-import { present } from "../../src/core/kernel/assert.ts";
-import { toHex, utf8 } from "../../src/core/kernel/bytes.ts";
-import { levelWith } from "../../src/core/kernel/features.ts";
+import { present } from "../../src/kernel/assert.ts";
+import { toHex, utf8 } from "../../src/kernel/bytes.ts";
+import { levelWith } from "../../src/kernel/features.ts";
 import {
   type ActorId,
   makeActorId,
@@ -40,8 +40,8 @@ import {
   nodeOfActor,
   parseNodeId,
   startOfActor,
-} from "../../src/core/kernel/ids.ts";
-import type { Rng } from "../../src/core/kernel/rng.ts";
+} from "../../src/kernel/ids.ts";
+import type { Rng } from "../../src/kernel/rng.ts";
 
 const idOf = (name: string): Uint8Array => utf8(name.padEnd(16));
 

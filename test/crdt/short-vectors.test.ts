@@ -10,7 +10,7 @@ import {
   unpackVectors,
   VersionVector,
 } from "../../crdt/index.ts";
-import { type ActorId, makeActorId, parseNodeId } from "../../src/core/kernel/ids.ts";
+import { type ActorId, makeActorId, parseNodeId } from "../../src/kernel/ids.ts";
 
 const OWNERS = ["a", "b"];
 const run = (node: string, startMs: number, random = startMs): ActorId =>

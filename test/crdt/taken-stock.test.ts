@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
 import { type Cell, type Content, dotKey, type Row, type ShareContent, takenBy } from "../../crdt/index.ts";
 import { EMPTY_TOMBSTONE } from "../../crdt/tombstone.ts";
-import { parseActorId } from "../../src/core/kernel/ids.ts";
+import { parseActorId } from "../../src/kernel/ids.ts";
 
 // What a delete has taken, if a snapshot or a repair changes the row. test/sim/scenarios/taken-stock.test.ts covers entries.
 

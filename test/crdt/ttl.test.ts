@@ -14,9 +14,9 @@ import {
   valuesOf,
 } from "../../crdt/index.ts";
 import { Replica } from "../../crdt/replicas.test-kit.ts";
-import { fromUtf8, utf8 } from "../../src/core/kernel/bytes.ts";
-import { makeActorId, parseNodeId } from "../../src/core/kernel/ids.ts";
-import { seededRng } from "../../src/core/kernel/rng.ts";
+import { fromUtf8, utf8 } from "../../src/kernel/bytes.ts";
+import { makeActorId, parseNodeId } from "../../src/kernel/ids.ts";
+import { seededRng } from "../../src/kernel/rng.ts";
 import { nameSeeds, seedsFor } from "../seed.ts";
 
 const sha256 = (bytes: Uint8Array): Uint8Array => createHash("sha256").update(bytes).digest();

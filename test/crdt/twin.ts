@@ -33,10 +33,10 @@ import type { RecordedRequest, Twin } from "../../crdt/replicas.test-kit.ts";
 import type { SlotType } from "../../crdt/type-names.ts";
 import type { SlotOp } from "../../crdt/types.ts";
 import type { Op } from "../../crdt/write.ts";
-import { assert, assertNever } from "../../src/core/kernel/assert.ts";
-import { fromHex, fromUtf8, toHex } from "../../src/core/kernel/bytes.ts";
-import { hasFeature } from "../../src/core/kernel/features.ts";
-import { type ActorId, nodeOfActor, startOfActor } from "../../src/core/kernel/ids.ts";
+import { assert, assertNever } from "../../src/kernel/assert.ts";
+import { fromHex, fromUtf8, toHex } from "../../src/kernel/bytes.ts";
+import { hasFeature } from "../../src/kernel/features.ts";
+import { type ActorId, nodeOfActor, startOfActor } from "../../src/kernel/ids.ts";
 
 interface Fact {
   readonly id: number;

@@ -1,7 +1,7 @@
 import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { ActorIndex, VersionVector } from "../../crdt/index.ts";
-import { type ActorId, makeActorId, parseNodeId } from "../../src/core/kernel/ids.ts";
+import { type ActorId, makeActorId, parseNodeId } from "../../src/kernel/ids.ts";
 
 // Beside a naive twin, a map that is copied whole; with more actors than a vector copies at each write.
 

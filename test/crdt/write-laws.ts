@@ -4,8 +4,8 @@ import * as fc from "fast-check";
 import type { Law } from "../../crdt/contract.test-kit.ts";
 import type { BackOp, Cell, Content, Op, Row, SlotOp } from "../../crdt/index.ts";
 import { counter, dotKey, planWrite, slotTypeOf, slotTypeOfOp, typesAt } from "../../crdt/index.ts";
-import { InputError } from "../../src/core/kernel/assert.ts";
-import { makeActorId, parseNodeId } from "../../src/core/kernel/ids.ts";
+import { InputError } from "../../src/kernel/assert.ts";
+import { makeActorId, parseNodeId } from "../../src/kernel/ids.ts";
 
 const ACTOR = makeActorId(parseNodeId("a"), 1, 1);
 const OTHER = makeActorId(parseNodeId("b"), 1, 1);

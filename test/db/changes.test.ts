@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
-import { present } from "../../src/core/kernel/assert.ts";
 import type { WatchRequest } from "../../src/db/changes/changes.ts";
 import { LINES, type Texts } from "../../src/db/changes/feed-forms.ts";
+import { present } from "../../src/kernel/assert.ts";
 import { Principal } from "../../src/security/auth/principal.ts";
 import { makeNode } from "../api/http/harness.ts";
 import { contextWith, SETUPS } from "./setups.ts";

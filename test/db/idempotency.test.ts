@@ -1,10 +1,10 @@
 import * as fc from "fast-check";
 import { expect, it } from "vitest";
-import { toHex } from "../../src/core/kernel/bytes.ts";
 import type { Context } from "../../src/db/context.ts";
 import { fingerprintOf } from "../../src/db/shard/fingerprint.ts";
 import { Idempotency } from "../../src/db/shard/idempotency.ts";
 import { opsFrom } from "../../src/db/values/ops.ts";
+import { toHex } from "../../src/kernel/bytes.ts";
 import { sha256 } from "../../src/runtime/env/real/env.ts";
 
 // These are the hashes of 09f2954. With others, a node of that release would refuse a repetition as `other-body`.

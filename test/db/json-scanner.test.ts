@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
-import { utf8 } from "../../src/core/kernel/bytes.ts";
 import { WEIGHTS } from "../../src/db/request-limits.ts";
 import { JsonScanner, weighJson } from "../../src/db/values/json-scanner.ts";
+import { utf8 } from "../../src/kernel/bytes.ts";
 import { JSON_SHAPES, KIB, manyItems, nameOf, type Shape, times } from "../e2e/costliest-input/shapes.ts";
 
 const { "deep nesting": _, ...SHALLOW } = JSON_SHAPES;

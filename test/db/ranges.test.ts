@@ -1,9 +1,9 @@
 import { describe, expect, test } from "vitest";
-import { fromUtf8, utf8 } from "../../src/core/kernel/bytes.ts";
 import type { Context } from "../../src/db/context.ts";
 import type { Database } from "../../src/db/database.ts";
 import type { Summary } from "../../src/db/ranges/import-tally.ts";
 import type { KeyPage, ScanRequest } from "../../src/db/ranges/scan.ts";
+import { fromUtf8, utf8 } from "../../src/kernel/bytes.ts";
 import { callerFrom } from "../../src/security/auth/principal.ts";
 import { contextWith, SETUPS } from "./setups.ts";
 

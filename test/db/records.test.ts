@@ -1,10 +1,10 @@
 import { describe, expect, test } from "vitest";
 import type { Op } from "../../crdt/index.ts";
-import { utf8 } from "../../src/core/kernel/bytes.ts";
-import type { ProblemError } from "../../src/core/kernel/problem-error.ts";
 import type { BatchItem } from "../../src/db/records/batch.ts";
 import { toJson, type View } from "../../src/db/values/json.ts";
 import { opsFrom } from "../../src/db/values/ops.ts";
+import { utf8 } from "../../src/kernel/bytes.ts";
+import type { ProblemError } from "../../src/kernel/problem-error.ts";
 import { callerFrom } from "../../src/security/auth/principal.ts";
 import { exchange, type Json, slugOf, until } from "../api/http/harness.ts";
 import { contextWith, type Opened, SETUPS } from "./setups.ts";

@@ -7,7 +7,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import * as fc from "fast-check";
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
-import { utf8 } from "../../src/core/kernel/bytes.ts";
+import { utf8 } from "../../src/kernel/bytes.ts";
 import { type S3Place, s3PlaceOf, s3Target } from "../../src/runtime/env/real/backup-targets/s3.ts";
 import { digestsOf, signS3 } from "../../src/runtime/env/real/backup-targets/s3-signature.ts";
 import { targetClaims } from "../cluster/backup/target-claims.ts";

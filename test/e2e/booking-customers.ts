@@ -2,7 +2,7 @@ import { randomUUID } from "node:crypto";
 import { type Bookings, cancel, confirm, hold, release } from "../../examples/booking/bookings.ts";
 import app from "../../examples/booking/starling.config.ts";
 import { type Bucket, connect, type Starling, StarlingError } from "../../src/client/index.ts";
-import type { Rng } from "../../src/core/kernel/rng.ts";
+import type { Rng } from "../../src/kernel/rng.ts";
 import type { RealNode } from "./cluster.ts";
 import { pause } from "./faults.ts";
 

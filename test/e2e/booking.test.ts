@@ -2,7 +2,7 @@ import { afterAll, beforeAll, expect, test } from "vitest";
 import { openDay } from "../../examples/booking/bookings.ts";
 import app from "../../examples/booking/starling.config.ts";
 import { connect } from "../../src/client/index.ts";
-import { seededRng } from "../../src/core/kernel/rng.ts";
+import { seededRng } from "../../src/kernel/rng.ts";
 import { SEED } from "../seed.ts";
 import { Customers, regionsOf, surely } from "./booking-customers.ts";
 import { MailWorker } from "./booking-worker.ts";

@@ -1,6 +1,6 @@
 import { spawn } from "node:child_process";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { LEVEL_KNOWN } from "../../src/core/kernel/features.ts";
+import { LEVEL_KNOWN } from "../../src/kernel/features.ts";
 import { MAIN, RealCluster } from "./cluster.ts";
 import { type Ended, starlingNow } from "./command.ts";
 import { ANYBODY, credentialsFor } from "./secured.ts";

@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import type { Browser, Page } from "playwright-core";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { LEVEL_KNOWN } from "../../src/core/kernel/features.ts";
+import { LEVEL_KNOWN } from "../../src/kernel/features.ts";
 import { CHROMIUM, openBrowser, violationsOf } from "./browser.ts";
 import { RealCluster, until } from "./cluster.ts";
 import { ALL_SECURED, browsing } from "./secured.ts";

@@ -7,7 +7,7 @@ import { expect, onTestFinished, test } from "vitest";
 import { OWNED_MAX } from "../../src/api/consul/agent.ts";
 import { WATCHES_MAX } from "../../src/api/consul/blocking-queries.ts";
 import { encodeName } from "../../src/api/consul/dns-wire.ts";
-import { concatBytes, fromHex } from "../../src/core/kernel/bytes.ts";
+import { concatBytes, fromHex } from "../../src/kernel/bytes.ts";
 import { freePorts, MAIN, RealCluster } from "./cluster.ts";
 
 // One node with a heap of 512 MB. SERVICES_AT_LIMITS=1 is the acceptance run: it has the manual's limits, needs Linux and 11,000 open

@@ -1,6 +1,6 @@
 import { randomBytes } from "node:crypto";
 import { Agent, request } from "node:http";
-import type { Rng } from "../../src/core/kernel/rng.ts";
+import type { Rng } from "../../src/kernel/rng.ts";
 import { pause } from "./faults.ts";
 
 // A mixed load for one node that crashes, and the history of its writes, by which crash-judge.ts judges the node afterwards.

@@ -4,7 +4,7 @@ import { HocuspocusProvider, HocuspocusProviderWebsocket } from "@hocuspocus/pro
 import WebSocket from "ws";
 import { WebsocketProvider } from "y-websocket";
 import * as Y from "yjs";
-import { utf8 } from "../../src/core/kernel/bytes.ts";
+import { utf8 } from "../../src/kernel/bytes.ts";
 import type { Config } from "../../src/runtime/config/types.ts";
 import type { Log } from "../../src/runtime/env/env.ts";
 import { makeRealEnv } from "../../src/runtime/env/real/env.ts";

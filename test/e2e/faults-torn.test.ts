@@ -2,7 +2,7 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import sqlite3 from "sqlite3";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import type { Rng } from "../../src/core/kernel/rng.ts";
+import type { Rng } from "../../src/kernel/rng.ts";
 import { emptyAsAdvised, json, RealCluster, type RealNode, until } from "./cluster.ts";
 import { expectKept, killDuringWrites, pause, ROUNDS, someNode, startLoad, underLoad } from "./faults.ts";
 import type { Shown } from "./history.ts";

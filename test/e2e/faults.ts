@@ -1,7 +1,7 @@
 import { spawnSync } from "node:child_process";
 import { existsSync } from "node:fs";
 import { expect } from "vitest";
-import { type Rng, seededRng } from "../../src/core/kernel/rng.ts";
+import { type Rng, seededRng } from "../../src/kernel/rng.ts";
 import { SEED } from "../seed.ts";
 import { type RealCluster, type RealNode, until } from "./cluster.ts";
 import type { MayBeLost } from "./history.ts";

@@ -1,7 +1,7 @@
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import type { Rng } from "../../src/core/kernel/rng.ts";
-import { shuffle } from "../../src/core/kernel/rng.ts";
+import type { Rng } from "../../src/kernel/rng.ts";
+import { shuffle } from "../../src/kernel/rng.ts";
 import type { RealCluster } from "./cluster.ts";
 import { missing, pause } from "./faults.ts";
 

@@ -1,5 +1,5 @@
 import { connect, createServer, type Server, type Socket } from "node:net";
-import type { Rng } from "../../src/core/kernel/rng.ts";
+import type { Rng } from "../../src/kernel/rng.ts";
 import type { RealNode } from "./cluster.ts";
 import { credentialsFor, introduce } from "./secured.ts";
 

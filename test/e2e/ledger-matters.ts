@@ -1,4 +1,4 @@
-import type { Rng } from "../../src/core/kernel/rng.ts";
+import type { Rng } from "../../src/kernel/rng.ts";
 import { BUCKET, type Ledger } from "./ledger.ts";
 import type { Baton, Sender, Wish } from "./ledger-sender.ts";
 

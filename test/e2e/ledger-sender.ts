@@ -1,4 +1,4 @@
-import type { Rng } from "../../src/core/kernel/rng.ts";
+import type { Rng } from "../../src/kernel/rng.ts";
 import { pause } from "./faults.ts";
 import { type Asked, BUCKET, type Ledger } from "./ledger.ts";
 import type { Line } from "./ledger-line.ts";

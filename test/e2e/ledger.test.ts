@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { type Rng, seededRng } from "../../src/core/kernel/rng.ts";
+import { type Rng, seededRng } from "../../src/kernel/rng.ts";
 import { SEED } from "../seed.ts";
 import { freePorts, RealCluster } from "./cluster.ts";
 import { pause } from "./faults.ts";

@@ -1,4 +1,4 @@
-import type { Rng } from "../../src/core/kernel/rng.ts";
+import type { Rng } from "../../src/kernel/rng.ts";
 import { json, type RealCluster, type RealNode } from "./cluster.ts";
 import { History, type Outcome, type Shown } from "./history.ts";
 

@@ -1,7 +1,7 @@
 import { cpSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect } from "vitest";
-import { LEVEL_KNOWN } from "../../src/core/kernel/features.ts";
+import { LEVEL_KNOWN } from "../../src/kernel/features.ts";
 import { bundleProgram, PROGRAM } from "./bundle-program.ts";
 import { MAIN } from "./cluster.ts";
 
@@ -19,7 +19,7 @@ export async function nextVersion(dir: string): Promise<string> {
     expect(text).toContain(table);
     return text.replace(table, `${table} ofNextVersion: ${LEVEL_KNOWN + 1},`);
   };
-  const filter = { id: /\/src\/core\/kernel\/features\.ts$/ };
+  const filter = { id: /\/src\/kernel\/features\.ts$/ };
   await bundleProgram(root, next, [{ name: "next feature level", transform: { filter, handler } }]);
   writeFileSync(join(next, PROGRAM, "../build-id"), NEXT_BUILD);
   return join(next, PROGRAM);

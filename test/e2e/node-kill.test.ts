@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { seededRng } from "../../src/core/kernel/rng.ts";
+import { seededRng } from "../../src/kernel/rng.ts";
 import { SEED } from "../seed.ts";
 import { RealCluster } from "./cluster.ts";
 import { wrongRecords, wrongRepetitions } from "./crash-judge.ts";

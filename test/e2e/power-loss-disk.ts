@@ -10,7 +10,7 @@ import {
   writeSync,
 } from "node:fs";
 import { basename, dirname, join } from "node:path";
-import type { Rng } from "../../src/core/kernel/rng.ts";
+import type { Rng } from "../../src/kernel/rng.ts";
 import type { Operation } from "./disk-trace.ts";
 
 // A simulated disk that replays a trace and loses power, to build the directories that a node may find afterwards (Pillai et al.,

@@ -4,7 +4,7 @@ import { mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync }
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { expect } from "vitest";
-import type { Rng } from "../../src/core/kernel/rng.ts";
+import type { Rng } from "../../src/kernel/rng.ts";
 import { loadChangedLeaves } from "../../src/storage/sqlite/changed-leaves.ts";
 import { Connection } from "../../src/storage/sqlite/connection.ts";
 import { RealCluster } from "./cluster.ts";

@@ -2,7 +2,7 @@ import { existsSync, mkdirSync, mkdtempSync, rmSync, statfsSync } from "node:fs"
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { type Rng, seededRng } from "../../src/core/kernel/rng.ts";
+import { type Rng, seededRng } from "../../src/kernel/rng.ts";
 import { type RunningNode, startNode } from "../../src/node/node.ts";
 import { makeConfig } from "../../src/runtime/config/config.ts";
 import { resolveSettings } from "../../src/runtime/config/resolve.ts";

@@ -1,6 +1,6 @@
 import { writeSync } from "node:fs";
 import { OutcomeUnknown, RaftRefusal } from "../../src/cluster/raft-driver/refusal.ts";
-import { fromUtf8, utf8 } from "../../src/core/kernel/bytes.ts";
+import { fromUtf8, utf8 } from "../../src/kernel/bytes.ts";
 import type { Log } from "../../src/runtime/env/env.ts";
 import { makeRealEnv } from "../../src/runtime/env/real/env.ts";
 import { INSTANCE, startMember } from "../cluster/raft-driver/members.ts";

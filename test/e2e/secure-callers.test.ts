@@ -9,7 +9,7 @@ import { Client } from "pg";
 import { Agent, request } from "undici";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import WebSocket from "ws";
-import { fromHex } from "../../src/core/kernel/bytes.ts";
+import { fromHex } from "../../src/kernel/bytes.ts";
 import { parseAddress } from "../../src/runtime/env/env.ts";
 import { encodeFrame, FRAME, FrameReader, type Hello } from "../../src/runtime/transport/frames.ts";
 import { makeHello } from "../../src/runtime/transport/handshake.ts";

@@ -4,7 +4,7 @@ import { Envelope } from "../../gossip/wire/envelope.ts";
 import { Keyring } from "../../gossip/wire/keyring.ts";
 import { decodePacket, encodePacket } from "../../gossip/wire/packet.ts";
 import { encodeStream } from "../../gossip/wire/stream.ts";
-import { EMPTY_BYTES, fromBase64 } from "../../src/core/kernel/bytes.ts";
+import { EMPTY_BYTES, fromBase64 } from "../../src/kernel/bytes.ts";
 import { type Address, type Log, parseAddress } from "../../src/runtime/env/env.ts";
 import { makeRealEnv } from "../../src/runtime/env/real/env.ts";
 

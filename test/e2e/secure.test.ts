@@ -3,7 +3,7 @@ import { request } from "node:https";
 import { connect, createServer } from "node:net";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { EMPTY_BYTES } from "../../src/core/kernel/bytes.ts";
+import { EMPTY_BYTES } from "../../src/kernel/bytes.ts";
 import { type Log, parseAddress } from "../../src/runtime/env/env.ts";
 import { makeRealEnv } from "../../src/runtime/env/real/env.ts";
 import { dial } from "../../src/runtime/transport/dial.ts";

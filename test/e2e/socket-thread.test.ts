@@ -2,7 +2,7 @@ import { once } from "node:events";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
-import { present } from "../../src/core/kernel/assert.ts";
+import { present } from "../../src/kernel/assert.ts";
 import { RealCluster } from "./cluster.ts";
 
 // A real node with `client.threads = 1`: it stops in order, and it doesn't outlive its socket thread.

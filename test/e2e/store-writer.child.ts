@@ -1,5 +1,5 @@
 import { writeSync } from "node:fs";
-import { parseActorId } from "../../src/core/kernel/ids.ts";
+import { parseActorId } from "../../src/kernel/ids.ts";
 import { openSqliteStore } from "../../src/storage/sqlite/store.ts";
 import { commitOf } from "../../src/storage/store.ts";
 

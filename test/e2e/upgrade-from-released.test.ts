@@ -1,6 +1,6 @@
 import { execFile } from "node:child_process";
 import { afterAll, describe, expect, test } from "vitest";
-import { LEVEL_KNOWN } from "../../src/core/kernel/features.ts";
+import { LEVEL_KNOWN } from "../../src/kernel/features.ts";
 import { IS_FULL_RUN } from "../seed.ts";
 import { ANSWER_MS, json, MAIN, until } from "./cluster.ts";
 import { type Ended, starlingWith } from "./command.ts";

@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { connect } from "../../src/client/index.ts";
-import { LEVEL_KNOWN } from "../../src/core/kernel/features.ts";
+import { LEVEL_KNOWN } from "../../src/kernel/features.ts";
 import { ANSWER_MS, MAIN, until } from "./cluster.ts";
 import type { Ended } from "./command.ts";
 import { pause } from "./faults.ts";

@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
-import { InputError } from "../../src/core/kernel/assert.ts";
-import { equalBytes, utf8 } from "../../src/core/kernel/bytes.ts";
-import { seededRng } from "../../src/core/kernel/rng.ts";
+import { InputError } from "../../src/kernel/assert.ts";
+import { equalBytes, utf8 } from "../../src/kernel/bytes.ts";
+import { seededRng } from "../../src/kernel/rng.ts";
 import { IS_FULL_RUN, SEED } from "../seed.ts";
 import { savedInputs } from "./corpus.ts";
 import { mutateBytes } from "./mutate.ts";

@@ -1,5 +1,5 @@
-import { InputError, present } from "../../src/core/kernel/assert.ts";
-import { seededRng } from "../../src/core/kernel/rng.ts";
+import { InputError, present } from "../../src/kernel/assert.ts";
+import { seededRng } from "../../src/kernel/rng.ts";
 import type { Env, Log, Stream, StreamHandlers } from "../../src/runtime/env/env.ts";
 import { sha256 } from "../../src/runtime/env/real/env.ts";
 import type { MemoryRaftStore } from "../../src/storage/memory/raft-store.ts";

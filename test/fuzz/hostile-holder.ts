@@ -1,4 +1,4 @@
-import { present } from "../../src/core/kernel/assert.ts";
+import { present } from "../../src/kernel/assert.ts";
 import type { Message } from "../../src/runtime/transport/channels.ts";
 import { LinkError } from "../../src/runtime/transport/link.ts";
 import { SimCluster } from "../sim/cluster.ts";

@@ -1,10 +1,10 @@
 import { ControlPlane, commandOf } from "../../src/cluster/control-plane/control-plane.ts";
 import { foundingOf } from "../../src/cluster/control-plane/init-cluster.ts";
-import { LEVEL_KNOWN } from "../../src/core/kernel/features.ts";
-import { parseNodeId, parseRegion } from "../../src/core/kernel/ids.ts";
 import { encodeCommand } from "../../src/core/metadata/codec.ts";
 import { ControlMachine } from "../../src/core/metadata/state-machine.ts";
 import type { Saved } from "../../src/core/raft/core.ts";
+import { LEVEL_KNOWN } from "../../src/kernel/features.ts";
+import { parseNodeId, parseRegion } from "../../src/kernel/ids.ts";
 import { ReplicaSet } from "../../src/replica/types/replica-set.ts";
 import type { Hello } from "../../src/runtime/transport/frames.ts";
 import { makeHello } from "../../src/runtime/transport/handshake.ts";

@@ -1,5 +1,5 @@
-import { concatBytes } from "../../src/core/kernel/bytes.ts";
-import type { Rng } from "../../src/core/kernel/rng.ts";
+import { concatBytes } from "../../src/kernel/bytes.ts";
+import type { Rng } from "../../src/kernel/rng.ts";
 
 /** No input grows beyond this: what is slow only because it is long would drown what is slow for its length. */
 const MAX_BYTES = 4096;

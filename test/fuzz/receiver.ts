@@ -8,8 +8,8 @@ import type { Envelope } from "../../gossip/wire/envelope.ts";
 import type { Message } from "../../gossip/wire/messages.ts";
 import { decodePacket, encodePacket, roomForMessages } from "../../gossip/wire/packet.ts";
 import { StreamDecoder, type StreamMessage } from "../../gossip/wire/stream.ts";
-import { toHex } from "../../src/core/kernel/bytes.ts";
-import { seededRng } from "../../src/core/kernel/rng.ts";
+import { toHex } from "../../src/kernel/bytes.ts";
+import { seededRng } from "../../src/kernel/rng.ts";
 import { actor, alive, at, NO_BYTES, tags } from "../gossip/one-member.ts";
 import { unlessRefused } from "./target.ts";
 

@@ -1,5 +1,5 @@
 import { createContext, runInContext } from "node:vm";
-import { seededRng } from "../../src/core/kernel/rng.ts";
+import { seededRng } from "../../src/kernel/rng.ts";
 import { mutateBytes } from "./mutate.ts";
 import type { Target } from "./target.ts";
 

@@ -1,5 +1,5 @@
-import { InputError } from "../../src/core/kernel/assert.ts";
-import type { Rng } from "../../src/core/kernel/rng.ts";
+import { InputError } from "../../src/kernel/assert.ts";
+import type { Rng } from "../../src/kernel/rng.ts";
 
 /** One parser that faces a socket or a file. */
 export interface Target {

@@ -7,7 +7,7 @@ import {
   encodeRows,
 } from "../../src/cluster/backup/archive/contents.ts";
 import { decodeManifest, encodeManifest, type Manifest } from "../../src/cluster/backup/archive/manifest.ts";
-import { equalBytes, utf8 } from "../../src/core/kernel/bytes.ts";
+import { equalBytes, utf8 } from "../../src/kernel/bytes.ts";
 import { manifestOf, T0 } from "../cluster/backup/archives.ts";
 import { claim, type Target, unlessRefused } from "./target.ts";
 

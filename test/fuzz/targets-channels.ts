@@ -1,6 +1,6 @@
 import { bufferResponse, decodeResponse } from "../../src/api/http/forward/tunnel.ts";
-import { concatBytes, EMPTY_BYTES, utf8 } from "../../src/core/kernel/bytes.ts";
-import type { Rng } from "../../src/core/kernel/rng.ts";
+import { concatBytes, EMPTY_BYTES, utf8 } from "../../src/kernel/bytes.ts";
+import type { Rng } from "../../src/kernel/rng.ts";
 import { CHANNELS_MAX, type Channel, type Message } from "../../src/runtime/transport/channels.ts";
 import { decodeBody, encodeBody } from "../../src/runtime/transport/frames.ts";
 import { LinkError } from "../../src/runtime/transport/link.ts";

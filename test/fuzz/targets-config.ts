@@ -1,5 +1,5 @@
-import { utf8 } from "../../src/core/kernel/bytes.ts";
-import type { Rng } from "../../src/core/kernel/rng.ts";
+import { utf8 } from "../../src/kernel/bytes.ts";
+import type { Rng } from "../../src/kernel/rng.ts";
 import { makeConfig } from "../../src/runtime/config/config.ts";
 import { resolveSettings, type Sources } from "../../src/runtime/config/resolve.ts";
 import type { Setting } from "../../src/runtime/config/settings.ts";

@@ -1,6 +1,3 @@
-import { present } from "../../src/core/kernel/assert.ts";
-import { fromUtf8, utf8, Writer } from "../../src/core/kernel/bytes.ts";
-import type { Rng } from "../../src/core/kernel/rng.ts";
 import { apply, type Control } from "../../src/core/metadata/apply.ts";
 import {
   decodeCommand,
@@ -15,6 +12,9 @@ import type { ControlState } from "../../src/core/metadata/state.ts";
 import { decodeStateTransfer, encodeStateTransfer } from "../../src/core/metadata/state-transfer.ts";
 import { viewOf } from "../../src/core/metadata/view.ts";
 import { WatchFeed } from "../../src/core/metadata/watch-feed.ts";
+import { present } from "../../src/kernel/assert.ts";
+import { fromUtf8, utf8, Writer } from "../../src/kernel/bytes.ts";
+import type { Rng } from "../../src/kernel/rng.ts";
 import { history, lived } from "../core/metadata/arbitraries.ts";
 import { pick } from "./mutate.ts";
 import { claim, type Target, unlessRefused } from "./target.ts";

@@ -9,8 +9,8 @@ import {
   writeDots,
 } from "../../crdt/index.ts";
 import { project } from "../../src/core/conflicts/projection.ts";
-import { concatBytes, equalBytes, Reader, Writer } from "../../src/core/kernel/bytes.ts";
-import type { Rng } from "../../src/core/kernel/rng.ts";
+import { concatBytes, equalBytes, Reader, Writer } from "../../src/kernel/bytes.ts";
+import type { Rng } from "../../src/kernel/rng.ts";
 import { dot, entry, row, vector } from "../crdt/arbitraries.ts";
 import { mutateBytes, pick } from "./mutate.ts";
 import { claim, MILLION_DOTS_MS, type Target, unlessRefused } from "./target.ts";

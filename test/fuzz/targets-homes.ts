@@ -1,14 +1,14 @@
 import type { CommandRequest } from "../../src/cluster/control-plane/api.ts";
 import { commandOf } from "../../src/cluster/control-plane/control-plane.ts";
 import { allShards, holdersOf, shardNumbered, shardOfKey } from "../../src/cluster/placement/shard-map.ts";
-import { present } from "../../src/core/kernel/assert.ts";
-import { seededRng } from "../../src/core/kernel/rng.ts";
 import { apply, type Control } from "../../src/core/metadata/apply.ts";
 import { decodeCommand, decodeState, encodeCommand, encodeState } from "../../src/core/metadata/codec.ts";
 import { type HomeSettings, nodesOf } from "../../src/core/metadata/homes.ts";
 import type { ControlState } from "../../src/core/metadata/state.ts";
 import { validateHomes } from "../../src/core/metadata/state-machine.ts";
 import { viewOf } from "../../src/core/metadata/view.ts";
+import { present } from "../../src/kernel/assert.ts";
+import { seededRng } from "../../src/kernel/rng.ts";
 import { Cluster, FOUNDING, foundersOf, nodeNamed, START_MS, sha256 } from "../core/metadata/cluster.ts";
 import { claim, type Target } from "./target.ts";
 import { jsonMutations } from "./targets-control.ts";

@@ -1,5 +1,5 @@
-import { concatBytes, utf8 } from "../../src/core/kernel/bytes.ts";
-import type { Rng } from "../../src/core/kernel/rng.ts";
+import { concatBytes, utf8 } from "../../src/kernel/bytes.ts";
+import type { Rng } from "../../src/kernel/rng.ts";
 import { makeRealEnv } from "../../src/runtime/env/real/env.ts";
 import { type Json, makeNode, type Node, slugOf } from "../api/http/harness.ts";
 import { openApp } from "../api/http/open-app.ts";

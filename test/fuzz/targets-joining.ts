@@ -1,6 +1,6 @@
 import type { BootstrapRequest } from "../../src/cluster/bootstrap/messages.ts";
 import { SharedSecret } from "../../src/cluster/bootstrap/shared-secret.ts";
-import { toHex, utf8 } from "../../src/core/kernel/bytes.ts";
+import { toHex, utf8 } from "../../src/kernel/bytes.ts";
 import { makeAead } from "../../src/runtime/env/real/aead.ts";
 import { sha256 } from "../../src/runtime/env/real/env.ts";
 import { pick } from "./mutate.ts";

@@ -1,5 +1,5 @@
-import { concatBytes, utf8 } from "../../src/core/kernel/bytes.ts";
-import type { Rng } from "../../src/core/kernel/rng.ts";
+import { concatBytes, utf8 } from "../../src/kernel/bytes.ts";
+import type { Rng } from "../../src/kernel/rng.ts";
 import * as bodies from "../../src/replica/sync/messages.ts";
 import * as frames from "../../src/runtime/transport/frames.ts";
 import { mutateBytes, pick } from "./mutate.ts";

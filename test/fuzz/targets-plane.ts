@@ -1,11 +1,11 @@
 import { encodeSeen } from "../../src/cluster/control-plane/rpc-messages.ts";
 import { decodeMessage, encodeMessage } from "../../src/cluster/raft-driver/wire.ts";
-import { concatBytes, utf8, Writer } from "../../src/core/kernel/bytes.ts";
-import type { Rng } from "../../src/core/kernel/rng.ts";
 import { encodeCommand } from "../../src/core/metadata/codec.ts";
 import type { GroupChange } from "../../src/core/raft/configuration.ts";
 import type { Entry, Payload } from "../../src/core/raft/log.ts";
 import type { Message } from "../../src/core/raft/messages.ts";
+import { concatBytes, utf8, Writer } from "../../src/kernel/bytes.ts";
+import type { Rng } from "../../src/kernel/rng.ts";
 import { encodeFrame, FRAME, FrameReader, type Hello } from "../../src/runtime/transport/frames.ts";
 import { MESSAGES } from "../core/raft/messages.ts";
 import { HostileStream } from "./hostile-env.ts";

@@ -1,9 +1,9 @@
 import { statementsIn } from "../../src/api/postgres/dialect/tokens.ts";
 import { translate } from "../../src/api/postgres/translate.ts";
 import { decode } from "../../src/api/postgres/types.ts";
-import { utf8 } from "../../src/core/kernel/bytes.ts";
-import type { Rng } from "../../src/core/kernel/rng.ts";
 import type { TableStatus } from "../../src/db/sql/api.ts";
+import { utf8 } from "../../src/kernel/bytes.ts";
+import type { Rng } from "../../src/kernel/rng.ts";
 import { pick } from "./mutate.ts";
 import { claim, type Target, unlessRefused } from "./target.ts";
 

@@ -1,7 +1,7 @@
 import { checkForwarded } from "../../src/cluster/raft-driver/proposals.ts";
 import { decodeMessage, encodeMessage } from "../../src/cluster/raft-driver/wire.ts";
-import { equalBytes } from "../../src/core/kernel/bytes.ts";
 import { NOTHING_SAVED } from "../../src/core/raft/core.ts";
+import { equalBytes } from "../../src/kernel/bytes.ts";
 import { CHECKSUM_BYTES, checksum } from "../../src/storage/checksum.ts";
 import {
   encodeEntryRecord,

@@ -1,7 +1,7 @@
 import { addDigest, decodeEntry, encodeEntry, lastSeq } from "../../crdt/index.ts";
-import { InternalError } from "../../src/core/kernel/assert.ts";
-import { concatBytes, equalBytes, utf8 } from "../../src/core/kernel/bytes.ts";
-import type { ActorId } from "../../src/core/kernel/ids.ts";
+import { InternalError } from "../../src/kernel/assert.ts";
+import { concatBytes, equalBytes, utf8 } from "../../src/kernel/bytes.ts";
+import type { ActorId } from "../../src/kernel/ids.ts";
 import { MerkleDigests } from "../../src/replica/rows/merkle-digests.ts";
 import { CHECKSUM_BYTES, checksum, verifiedBody } from "../../src/storage/checksum.ts";
 import { decodeRecords, encodeRecords } from "../../src/storage/sqlite/log-codec.ts";

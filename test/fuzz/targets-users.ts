@@ -1,5 +1,5 @@
 import { TRIAL_AUDIENCE, TrialIssuer } from "../../src/cli/demo/trial-issuer.ts";
-import { utf8 } from "../../src/core/kernel/bytes.ts";
+import { utf8 } from "../../src/kernel/bytes.ts";
 import { sha256 } from "../../src/runtime/env/real/env.ts";
 import { issuerOf, mustBeCurrent, readJwt } from "../../src/security/oidc/jwt.ts";
 import { nameOf, rolesOf } from "../../src/security/oidc/person.ts";

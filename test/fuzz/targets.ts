@@ -1,5 +1,5 @@
 import { existsSync, readFileSync } from "node:fs";
-import { fromHex } from "../../src/core/kernel/bytes.ts";
+import { fromHex } from "../../src/kernel/bytes.ts";
 import type { Target } from "./target.ts";
 import { BACKUP_TARGETS } from "./targets-backup.ts";
 import { CHANNEL_TARGETS } from "./targets-channels.ts";

@@ -1,6 +1,6 @@
 import { MsgpackWriter } from "../../gossip/wire/msgpack.ts";
-import { isWellFormed, toBase64Url, utf8 } from "../../src/core/kernel/bytes.ts";
-import type { Rng } from "../../src/core/kernel/rng.ts";
+import { isWellFormed, toBase64Url, utf8 } from "../../src/kernel/bytes.ts";
+import type { Rng } from "../../src/kernel/rng.ts";
 import { pick, randomBytes } from "./mutate.ts";
 
 /** A value of MessagePack or JSON that may be what no object can be: with repeated keys, keys of any type, and counts

@@ -2,7 +2,7 @@ import { describe, expect, it } from "vitest";
 import { Pool } from "../../gossip/swim/pool.test-kit.ts";
 import { estimatedRttMs, Vivaldi } from "../../gossip/swim/vivaldi.ts";
 import { type Coordinate, decodeCoordinate, encodeCoordinate } from "../../gossip/wire/serf.ts";
-import { seededRng } from "../../src/core/kernel/rng.ts";
+import { seededRng } from "../../src/kernel/rng.ts";
 import { OneMember } from "./one-member.ts";
 
 /** Everyone measures everyone else in turn, with jitter; returns who they are then. */

@@ -1,5 +1,5 @@
 import { expect, it } from "vitest";
-import { parseNodeId, parseRegion } from "../../src/core/kernel/ids.ts";
+import { parseNodeId, parseRegion } from "../../src/kernel/ids.ts";
 import { Members, Regions } from "../../src/node/member-meta.ts";
 import type { Log } from "../../src/runtime/env/env.ts";
 import { memberOf, testConfig } from "../api/http/harness.ts";

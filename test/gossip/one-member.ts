@@ -6,8 +6,8 @@ import type { Keyring } from "../../gossip/wire/keyring.ts";
 import type { Alive, Message, NodeState, Ping } from "../../gossip/wire/messages.ts";
 import { encodePacket } from "../../gossip/wire/packet.ts";
 import { encodeTags } from "../../gossip/wire/tags.ts";
-import type { Sha256 } from "../../src/core/kernel/hashing.ts";
-import { seededRng } from "../../src/core/kernel/rng.ts";
+import type { Sha256 } from "../../src/kernel/hashing.ts";
+import { seededRng } from "../../src/kernel/rng.ts";
 import { BARE } from "./envelopes.ts";
 
 export const VSN = Uint8Array.of(1, 5, 2, 2, 5, 4);

@@ -7,7 +7,7 @@ import {
   encodeSerf,
   type KeyResponse,
 } from "../../gossip/wire/serf.ts";
-import { toBase64 } from "../../src/core/kernel/bytes.ts";
+import { toBase64 } from "../../src/kernel/bytes.ts";
 import { keyOf, keyring } from "./envelopes.ts";
 import { actor, alive, at, NO_BYTES, OneMember, tags } from "./one-member.ts";
 import { query, told, user, withAgent } from "./serf-words.ts";

@@ -1,5 +1,5 @@
 import { describe, expect, it, vi } from "vitest";
-import { present } from "../../src/core/kernel/assert.ts";
+import { present } from "../../src/kernel/assert.ts";
 import { nameOfKey } from "../../src/storage/check-commit.ts";
 import { damageRow, type StoreImage } from "../../src/storage/memory/store.ts";
 import { del, put, ReplicaCluster } from "./cluster.ts";

@@ -1,5 +1,5 @@
 import { expect, it } from "vitest";
-import { sizesOf } from "../../src/core/kernel/memory-sizes.ts";
+import { sizesOf } from "../../src/kernel/memory-sizes.ts";
 import { put, ReplicaCluster, valuesOf } from "./cluster.ts";
 
 it.each([

@@ -1,8 +1,8 @@
 import { expect, it } from "vitest";
 import { decodeEntry, type Entry, encodeEntry, receiveEntry } from "../../crdt/index.ts";
 import { emptyPartition } from "../../crdt/partition.ts";
-import { type ActorId, makeActorId, parseNodeId } from "../../src/core/kernel/ids.ts";
-import { sizesOf } from "../../src/core/kernel/memory-sizes.ts";
+import { type ActorId, makeActorId, parseNodeId } from "../../src/kernel/ids.ts";
+import { sizesOf } from "../../src/kernel/memory-sizes.ts";
 import { CausalPull, type FetchPage, newPages } from "../../src/replica/sync/causal-pull.ts";
 
 const [A, B] = ["a", "b"].map((node) => makeActorId(parseNodeId(node), 1, 1)) as [ActorId, ActorId];

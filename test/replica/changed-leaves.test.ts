@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import { present } from "../../src/core/kernel/assert.ts";
+import { present } from "../../src/kernel/assert.ts";
 import { MerkleDigests } from "../../src/replica/rows/merkle-digests.ts";
 import { damageLog, damageRow, damageSums, type StoreImage } from "../../src/storage/memory/store.ts";
 import { del, put, ReplicaCluster } from "./cluster.ts";

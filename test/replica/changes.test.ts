@@ -1,6 +1,6 @@
 import { expect, it } from "vitest";
 import { emptyPartition, VersionVector } from "../../crdt/index.ts";
-import { makeActorId, parseNodeId } from "../../src/core/kernel/ids.ts";
+import { makeActorId, parseNodeId } from "../../src/kernel/ids.ts";
 import { ChangedKeys } from "../../src/replica/read/changed-keys.ts";
 
 it("a reader is told nothing of a log that was cut while it was read: it begins anew", async () => {

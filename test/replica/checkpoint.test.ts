@@ -1,5 +1,5 @@
 import { expect, it } from "vitest";
-import { present } from "../../src/core/kernel/assert.ts";
+import { present } from "../../src/kernel/assert.ts";
 import { Checkpoint } from "../../src/replica/gc/checkpoint.ts";
 import type { Commit } from "../../src/storage/store.ts";
 import { put, ReplicaCluster } from "./cluster.ts";

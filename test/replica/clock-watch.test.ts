@@ -1,6 +1,6 @@
 import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { parseNodeId } from "../../src/core/kernel/ids.ts";
+import { parseNodeId } from "../../src/kernel/ids.ts";
 import type { ClockReading } from "../../src/replica/write/clock-skew.ts";
 import { ClockSkewEstimator, isOff, isSound, sampleOf } from "../../src/replica/write/clock-skew.ts";
 import type { Instant } from "../../src/runtime/transport/instant.ts";

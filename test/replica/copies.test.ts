@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
 import { VersionVector } from "../../crdt/index.ts";
-import { present } from "../../src/core/kernel/assert.ts";
-import { utf8 } from "../../src/core/kernel/bytes.ts";
+import { present } from "../../src/kernel/assert.ts";
+import { utf8 } from "../../src/kernel/bytes.ts";
 import type { ClientWrite } from "../../src/replica/api.ts";
 import type { Replica } from "../../src/replica/replica.ts";
 import { SnapshotReader } from "../../src/replica/sync/snapshot-reader.ts";

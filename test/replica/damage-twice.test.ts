@@ -1,9 +1,9 @@
 import { describe, expect, it } from "vitest";
 import type { Entry, VersionVector } from "../../crdt/index.ts";
 import { encodeRow } from "../../crdt/index.ts";
-import { present } from "../../src/core/kernel/assert.ts";
-import { utf8 } from "../../src/core/kernel/bytes.ts";
-import { makeActorId, parseNodeId } from "../../src/core/kernel/ids.ts";
+import { present } from "../../src/kernel/assert.ts";
+import { utf8 } from "../../src/kernel/bytes.ts";
+import { makeActorId, parseNodeId } from "../../src/kernel/ids.ts";
 import type { MerkleRepair } from "../../src/replica/repair/merkle-repair.ts";
 import type { BulkSource } from "../../src/replica/sync/host.ts";
 import type { Pipeline } from "../../src/replica/write/pipeline.ts";

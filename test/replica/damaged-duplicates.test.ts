@@ -1,8 +1,8 @@
 import { describe, expect, it } from "vitest";
 import { type Entry, encodeElement, type Row, withoutDuplicates } from "../../crdt/index.ts";
-import { present } from "../../src/core/kernel/assert.ts";
-import { levelWith } from "../../src/core/kernel/features.ts";
-import { makeActorId, parseNodeId } from "../../src/core/kernel/ids.ts";
+import { present } from "../../src/kernel/assert.ts";
+import { levelWith } from "../../src/kernel/features.ts";
+import { makeActorId, parseNodeId } from "../../src/kernel/ids.ts";
 import { isReceipt } from "../../src/replica/idempotency/receipts.ts";
 import type { BulkSource } from "../../src/replica/sync/host.ts";
 import type { RowsResponse } from "../../src/replica/sync/messages.ts";

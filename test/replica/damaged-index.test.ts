@@ -1,6 +1,6 @@
 import { expect, it } from "vitest";
-import { present } from "../../src/core/kernel/assert.ts";
-import { LEVEL_KNOWN } from "../../src/core/kernel/features.ts";
+import { present } from "../../src/kernel/assert.ts";
+import { LEVEL_KNOWN } from "../../src/kernel/features.ts";
 import { dueBucket } from "../../src/replica/expiry/expiry-index.ts";
 import { nameOfKey } from "../../src/storage/check-commit.ts";
 import { put, ReplicaCluster } from "./cluster.ts";

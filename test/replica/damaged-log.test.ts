@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import { present } from "../../src/core/kernel/assert.ts";
+import { present } from "../../src/kernel/assert.ts";
 import type { Replica } from "../../src/replica/replica.ts";
 import { damageLog, type StoreImage } from "../../src/storage/memory/store.ts";
 import { del, put, ReplicaCluster } from "./cluster.ts";

@@ -1,5 +1,5 @@
 import { expect } from "vitest";
-import { present } from "../../src/core/kernel/assert.ts";
+import { present } from "../../src/kernel/assert.ts";
 import type { RepairProgress } from "../../src/replica/api.ts";
 import type { Replica } from "../../src/replica/replica.ts";
 import type { StoreImage } from "../../src/storage/memory/store.ts";

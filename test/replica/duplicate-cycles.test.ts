@@ -1,10 +1,10 @@
 import { expect, it } from "vitest";
 import type { Entry, Op, OpenRow } from "../../crdt/index.ts";
 import { applyEntry, EMPTY_ROW, emptyPartition, openRow, planWrite, withoutDuplicates } from "../../crdt/index.ts";
-import { present } from "../../src/core/kernel/assert.ts";
-import { fromUtf8, utf8 } from "../../src/core/kernel/bytes.ts";
-import { parseActorId } from "../../src/core/kernel/ids.ts";
-import { type Rng, seededRng, shuffle } from "../../src/core/kernel/rng.ts";
+import { present } from "../../src/kernel/assert.ts";
+import { fromUtf8, utf8 } from "../../src/kernel/bytes.ts";
+import { parseActorId } from "../../src/kernel/ids.ts";
+import { type Rng, seededRng, shuffle } from "../../src/kernel/rng.ts";
 import { joinReceipts, noteTaken, receiptOf } from "../../src/replica/idempotency/deduplication.ts";
 import { resolveDuplicateCycles } from "../../src/replica/idempotency/duplicate-cycles.ts";
 import type { Receipt } from "../../src/replica/idempotency/receipts.ts";

@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import { utf8 } from "../../src/core/kernel/bytes.ts";
+import { utf8 } from "../../src/kernel/bytes.ts";
 import { type AgreedKey, BucketKeys } from "../../src/replica/encryption/bucket-keys.ts";
 import type { WrappingKeys } from "../../src/runtime/env/env.ts";
 import { EMPTY_IMAGE } from "../../src/storage/memory/image.ts";

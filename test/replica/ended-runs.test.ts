@@ -1,7 +1,7 @@
 import { describe, expect, it, vi } from "vitest";
 import { VersionVector } from "../../crdt/index.ts";
-import { type ActorId, makeActorId, parseNodeId } from "../../src/core/kernel/ids.ts";
 import { Tokens } from "../../src/db/tokens/tokens.ts";
+import { type ActorId, makeActorId, parseNodeId } from "../../src/kernel/ids.ts";
 import { actorDigestOf } from "../../src/replica/types/actor-digest.ts";
 import { type AgreedRuns, RetiredActors } from "../../src/replica/types/retired-actors.ts";
 import { makeTestEnv } from "../api/http/test-env.ts";

@@ -20,8 +20,8 @@ import {
   samePath,
   withoutHidden,
 } from "../../crdt/index.ts";
-import { levelWith } from "../../src/core/kernel/features.ts";
-import { type ActorId, makeActorId, parseNodeId } from "../../src/core/kernel/ids.ts";
+import { levelWith } from "../../src/kernel/features.ts";
+import { type ActorId, makeActorId, parseNodeId } from "../../src/kernel/ids.ts";
 import type { ClientWrite } from "../../src/replica/api.ts";
 import { planExactly } from "../../src/replica/write/exact-plan.ts";
 

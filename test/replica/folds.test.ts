@@ -20,9 +20,9 @@ import {
   TOMBSTONES_MAX,
   VersionVector,
 } from "../../crdt/index.ts";
-import { levelWith } from "../../src/core/kernel/features.ts";
-import { type ActorId, parseNodeId, parseRegion, startOfActor } from "../../src/core/kernel/ids.ts";
 import { ENDED_MOVES_MAX, type EndedMove } from "../../src/core/metadata/moves.ts";
+import { levelWith } from "../../src/kernel/features.ts";
+import { type ActorId, parseNodeId, parseRegion, startOfActor } from "../../src/kernel/ids.ts";
 import { FOLD_TUNING, FoldSchedule } from "../../src/replica/gc/fold-schedule.ts";
 import { foldOf } from "../../src/replica/gc/fold-writes.ts";
 import { valuesToCarry } from "../../src/replica/migration/values.ts";

@@ -1,8 +1,8 @@
 import { expect, it } from "vitest";
 import { adoptVector, EMPTY_ROW, type Entry, planWrite, VersionVector } from "../../crdt/index.ts";
-import { present } from "../../src/core/kernel/assert.ts";
-import { utf8 } from "../../src/core/kernel/bytes.ts";
-import { makeActorId, parseNodeId } from "../../src/core/kernel/ids.ts";
+import { present } from "../../src/kernel/assert.ts";
+import { utf8 } from "../../src/kernel/bytes.ts";
+import { makeActorId, parseNodeId } from "../../src/kernel/ids.ts";
 import { LAYOUT } from "../../src/replica/replica.ts";
 import { SnapshotInstaller } from "../../src/replica/snapshot/install.ts";
 import { withPipeline } from "./with-pipeline.ts";

@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import { present } from "../../src/core/kernel/assert.ts";
+import { present } from "../../src/kernel/assert.ts";
 import type { PeerSync } from "../../src/replica/api.ts";
 import { EMPTY_IMAGE } from "../../src/storage/memory/image.ts";
 import { put, ReplicaCluster } from "./cluster.ts";

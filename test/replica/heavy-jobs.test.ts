@@ -1,7 +1,7 @@
 import { expect, it, vi } from "vitest";
 import { decodeEntry, type Entry, encodeElement } from "../../crdt/index.ts";
-import { AMPLE_MEMORY_BYTES, memorySizes } from "../../src/core/kernel/memory-sizes.ts";
 import { requestWeightMax } from "../../src/db/request-limits.ts";
+import { AMPLE_MEMORY_BYTES, memorySizes } from "../../src/kernel/memory-sizes.ts";
 import type { ClientWrite } from "../../src/replica/types/records.ts";
 import type { Pipeline } from "../../src/replica/write/pipeline.ts";
 import { withPipeline } from "./with-pipeline.ts";

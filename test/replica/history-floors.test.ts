@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import { VersionVector } from "../../crdt/index.ts";
-import { parseActorId } from "../../src/core/kernel/ids.ts";
 import { ENDED_DROPS_MAX, type EndedDrop } from "../../src/core/metadata/drops.ts";
+import { parseActorId } from "../../src/kernel/ids.ts";
 import { FLOORS_MAX, HistoryFloors, type HistoryFloorsOptions } from "../../src/replica/read/history-floors.ts";
 
 const actor = parseActorId("us@lx2k3f9a.01c0ffee");

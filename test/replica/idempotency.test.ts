@@ -1,8 +1,8 @@
 import { describe, expect, it } from "vitest";
 import type { IdempotencyKey, Op } from "../../crdt/index.ts";
 import { encodeElement, VersionVector } from "../../crdt/index.ts";
-import { levelWith } from "../../src/core/kernel/features.ts";
-import { seededRng } from "../../src/core/kernel/rng.ts";
+import { levelWith } from "../../src/kernel/features.ts";
+import { seededRng } from "../../src/kernel/rng.ts";
 import type { ClientWrite, PartitionSeen } from "../../src/replica/api.ts";
 import { DAY_MS } from "../../src/replica/idempotency/receipts.ts";
 import { seedsFor } from "../seed.ts";

@@ -1,8 +1,8 @@
 import { describe, expect, it } from "vitest";
 import { type Dot, type Entry, HLC_ZERO, type Row } from "../../crdt/index.ts";
-import { utf8 } from "../../src/core/kernel/bytes.ts";
-import { FEATURES } from "../../src/core/kernel/features.ts";
-import { makeActorId, type NodeId } from "../../src/core/kernel/ids.ts";
+import { utf8 } from "../../src/kernel/bytes.ts";
+import { FEATURES } from "../../src/kernel/features.ts";
+import { makeActorId, type NodeId } from "../../src/kernel/ids.ts";
 import type { ClientWrite } from "../../src/replica/api.ts";
 import type { Accepted } from "../../src/replica/write/jobs.ts";
 import type { Pipeline } from "../../src/replica/write/pipeline.ts";

@@ -13,8 +13,8 @@ import {
   lastSeq,
   MAX_REMOVES,
 } from "../../crdt/index.ts";
-import { Writer } from "../../src/core/kernel/bytes.ts";
-import { makeActorId, parseNodeId } from "../../src/core/kernel/ids.ts";
+import { Writer } from "../../src/kernel/bytes.ts";
+import { makeActorId, parseNodeId } from "../../src/kernel/ids.ts";
 import { decodeInParts } from "../../src/replica/sync/entries.ts";
 import { type Job, takeBatch } from "../../src/replica/write/jobs.ts";
 import { withPipeline } from "./with-pipeline.ts";

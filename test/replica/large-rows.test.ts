@@ -1,7 +1,7 @@
 import { expect, it } from "vitest";
 import type { Cell, Op } from "../../crdt/index.ts";
 import { closeRow, dotKey, encodeElement } from "../../crdt/index.ts";
-import { present } from "../../src/core/kernel/assert.ts";
+import { present } from "../../src/kernel/assert.ts";
 import { rowId } from "../../src/replica/rows/row-ids.ts";
 import type { Pipeline } from "../../src/replica/write/pipeline.ts";
 import { withPipeline } from "./with-pipeline.ts";

@@ -1,7 +1,7 @@
 import { expect, it } from "vitest";
 import type { Entry, Op } from "../../crdt/index.ts";
 import { encodeElement, MAX_ADDS, MAX_DEPTH } from "../../crdt/index.ts";
-import { makeActorId, parseNodeId } from "../../src/core/kernel/ids.ts";
+import { makeActorId, parseNodeId } from "../../src/kernel/ids.ts";
 import { MIB } from "./cluster.ts";
 import { withPipeline } from "./with-pipeline.ts";
 

@@ -1,5 +1,5 @@
 import { describe, expect, it, test } from "vitest";
-import { parseNodeId, parseRegion } from "../../src/core/kernel/ids.ts";
+import { parseNodeId, parseRegion } from "../../src/kernel/ids.ts";
 import { isMet, type Level, levelName, levelOf } from "../../src/replica/types/write-levels.ts";
 
 /** Three in eu, where the asked node is; two in us; one in ap. */

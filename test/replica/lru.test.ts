@@ -1,6 +1,6 @@
 import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import { LruMap } from "../../src/core/kernel/lru-map.ts";
+import { LruMap } from "../../src/kernel/lru-map.ts";
 
 type Step = { readonly key: number; readonly isGet: boolean; readonly weight: number };
 

@@ -13,8 +13,8 @@ import {
   partsOf,
   planRecord,
 } from "../../crdt/index.ts";
-import { fromUtf8, utf8 } from "../../src/core/kernel/bytes.ts";
-import { makeActorId, type NodeId } from "../../src/core/kernel/ids.ts";
+import { fromUtf8, utf8 } from "../../src/kernel/bytes.ts";
+import { makeActorId, type NodeId } from "../../src/kernel/ids.ts";
 import type { PlannedEntry } from "../../src/replica/api.ts";
 import { planBeside, planInstead } from "../../src/replica/migration/plan.ts";
 import { valuesToCarry } from "../../src/replica/migration/values.ts";

@@ -1,6 +1,6 @@
 import { expect, it } from "vitest";
 import { VersionVector } from "../../crdt/index.ts";
-import { nodeOfActor, parseNodeId } from "../../src/core/kernel/ids.ts";
+import { nodeOfActor, parseNodeId } from "../../src/kernel/ids.ts";
 import { LogTail } from "../../src/replica/rows/log-tail.ts";
 import { DeltaPush } from "../../src/replica/sync/delta-push.ts";
 import type { PeerHost } from "../../src/replica/sync/host.ts";

@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 import type { Op } from "../../crdt/index.ts";
-import { levelWith } from "../../src/core/kernel/features.ts";
+import { levelWith } from "../../src/kernel/features.ts";
 import type { ClientWrite } from "../../src/replica/api.ts";
 import { del, ReplicaCluster, write } from "./cluster.ts";
 

@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import { parseNodeId, parseRegion } from "../../src/core/kernel/ids.ts";
+import { parseNodeId, parseRegion } from "../../src/kernel/ids.ts";
 import type { Replica } from "../../src/replica/replica.ts";
 import { OWNERS_MAX, type Owner, ReplicaSet } from "../../src/replica/types/replica-set.ts";
 import { put, ReplicaCluster } from "./cluster.ts";

@@ -1,8 +1,8 @@
 import { describe, expect, it } from "vitest";
 import type { Entry } from "../../crdt/index.ts";
 import { encodeRow } from "../../crdt/index.ts";
-import { utf8 } from "../../src/core/kernel/bytes.ts";
-import { makeActorId, parseNodeId } from "../../src/core/kernel/ids.ts";
+import { utf8 } from "../../src/kernel/bytes.ts";
+import { makeActorId, parseNodeId } from "../../src/kernel/ids.ts";
 import { CommittedRowCache } from "../../src/replica/write/row-cache.ts";
 import type { RowRead, Store } from "../../src/storage/store.ts";
 import { valuesOf } from "./cluster.ts";

@@ -1,5 +1,5 @@
 import { expect, it } from "vitest";
-import { present } from "../../src/core/kernel/assert.ts";
+import { present } from "../../src/kernel/assert.ts";
 import { put, ReplicaCluster } from "./cluster.ts";
 
 // test/replica/snapshot-target.test.ts covers reads of several records. What clients of whole nodes get is in

@@ -1,5 +1,5 @@
 import { expect, it } from "vitest";
-import { present } from "../../src/core/kernel/assert.ts";
+import { present } from "../../src/kernel/assert.ts";
 import { AntiEntropy } from "../../src/replica/sync/anti-entropy.ts";
 import { LinkError } from "../../src/runtime/transport/link.ts";
 import { damageRow } from "../../src/storage/memory/store.ts";

@@ -1,5 +1,5 @@
 import { expect, it } from "vitest";
-import { LEVEL_KNOWN } from "../../src/core/kernel/features.ts";
+import { LEVEL_KNOWN } from "../../src/kernel/features.ts";
 import { configOf, put, ReplicaCluster } from "./cluster.ts";
 
 // The writer refuses more writes than `limits.queued_writes`, also if they are the node's own.

@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 import { type Dot, emptyPartition, encodeEntry, HLC_ZERO, VersionVector } from "../../crdt/index.ts";
-import { nodeOfActor } from "../../src/core/kernel/ids.ts";
+import { nodeOfActor } from "../../src/kernel/ids.ts";
 import { LogRetention, type LogRetentionOptions } from "../../src/replica/gc/log-retention.ts";
 import type { MerkleRepairOptions } from "../../src/replica/repair/merkle-repair.ts";
 import { LAYOUT } from "../../src/replica/replica.ts";

@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
-import { levelWith } from "../../src/core/kernel/features.ts";
-import type { NodeId, Region } from "../../src/core/kernel/ids.ts";
+import { levelWith } from "../../src/kernel/features.ts";
+import type { NodeId, Region } from "../../src/kernel/ids.ts";
 import { RoundSchedule } from "../../src/replica/sync/round-schedule.ts";
 import type { ReplicaSet } from "../../src/replica/types/replica-set.ts";
 

@@ -2,8 +2,8 @@ import { describe, expect, it } from "vitest";
 import type { Op } from "../../crdt/index.ts";
 import { OutOfBounds } from "../../crdt/index.ts";
 import { project } from "../../src/core/conflicts/projection.ts";
-import { utf8 } from "../../src/core/kernel/bytes.ts";
-import { levelWith } from "../../src/core/kernel/features.ts";
+import { utf8 } from "../../src/kernel/bytes.ts";
+import { levelWith } from "../../src/kernel/features.ts";
 import { Unavailable } from "../../src/replica/types/unavailable.ts";
 import { del, put, ReplicaCluster, write } from "./cluster.ts";
 

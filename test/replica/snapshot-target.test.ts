@@ -1,6 +1,6 @@
 import { expect, it } from "vitest";
-import { present } from "../../src/core/kernel/assert.ts";
-import { LEVEL_KNOWN } from "../../src/core/kernel/features.ts";
+import { present } from "../../src/kernel/assert.ts";
+import { LEVEL_KNOWN } from "../../src/kernel/features.ts";
 import { EVERYONE } from "../sim/links.ts";
 import { put, ReplicaCluster, valuesOf } from "./cluster.ts";
 

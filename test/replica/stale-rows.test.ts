@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
 import { encodeRow } from "../../crdt/index.ts";
-import { present } from "../../src/core/kernel/assert.ts";
-import { parseNodeId } from "../../src/core/kernel/ids.ts";
+import { present } from "../../src/kernel/assert.ts";
+import { parseNodeId } from "../../src/kernel/ids.ts";
 import type { ClientWrite } from "../../src/replica/api.ts";
 import type { WireRow } from "../../src/replica/sync/messages.ts";
 import type { Link } from "../../src/runtime/transport/link.ts";

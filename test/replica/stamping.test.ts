@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 import { compareHlc, HLC_ZERO, type Hlc } from "../../crdt/index.ts";
-import { parseNodeId } from "../../src/core/kernel/ids.ts";
+import { parseNodeId } from "../../src/kernel/ids.ts";
 import { Timestamper } from "../../src/replica/write/timestamps.ts";
 import type { Log } from "../../src/runtime/env/env.ts";
 

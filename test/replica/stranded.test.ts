@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
 import { encodeEntry } from "../../crdt/index.ts";
-import { utf8 } from "../../src/core/kernel/bytes.ts";
-import { makeActorId, parseNodeId } from "../../src/core/kernel/ids.ts";
+import { utf8 } from "../../src/kernel/bytes.ts";
+import { makeActorId, parseNodeId } from "../../src/kernel/ids.ts";
 import { ReplicaCluster } from "./cluster.ts";
 import { registersAt, run } from "./damaging.ts";
 

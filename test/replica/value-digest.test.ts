@@ -1,9 +1,9 @@
 import { createHash } from "node:crypto";
 import { expect, it } from "vitest";
 import { type Add, EMPTY_ROW, type Entry, encodeEntry } from "../../crdt/index.ts";
-import { present } from "../../src/core/kernel/assert.ts";
-import { toHex, utf8 } from "../../src/core/kernel/bytes.ts";
-import { parseActorId } from "../../src/core/kernel/ids.ts";
+import { present } from "../../src/kernel/assert.ts";
+import { toHex, utf8 } from "../../src/kernel/bytes.ts";
+import { parseActorId } from "../../src/kernel/ids.ts";
 import { kindOfEntry, kindOfRow } from "../../src/replica/encryption/envelope.ts";
 import { receiptOf } from "../../src/replica/idempotency/deduplication.ts";
 import { readReceipt, receiptRow } from "../../src/replica/idempotency/receipts.ts";

@@ -1,6 +1,6 @@
 import { Policies } from "../../src/core/conflicts/policy.ts";
-import { present } from "../../src/core/kernel/assert.ts";
-import { AMPLE_MEMORY_BYTES, memorySizes } from "../../src/core/kernel/memory-sizes.ts";
+import { present } from "../../src/kernel/assert.ts";
+import { AMPLE_MEMORY_BYTES, memorySizes } from "../../src/kernel/memory-sizes.ts";
 import type { Peers } from "../../src/replica/peers/peers.ts";
 import type { RowReader } from "../../src/replica/read/reader.ts";
 import type { MerkleRepair } from "../../src/replica/repair/merkle-repair.ts";

@@ -1,9 +1,9 @@
 import { expect, test } from "vitest";
 import { grantOf } from "../../src/client/app/grants.ts";
-import { FEATURES } from "../../src/core/kernel/features.ts";
 import { coversBucketsOf } from "../../src/core/metadata/bucket-rights.ts";
 import { levelNeeded } from "../../src/core/metadata/commands.ts";
 import { grantSchema } from "../../src/core/metadata/schemas.ts";
+import { FEATURES } from "../../src/kernel/features.ts";
 import { grantText } from "../../src/security/auth/grant-text.ts";
 import { callerFrom, grantsText, Principal } from "../../src/security/auth/principal.ts";
 import { Operator } from "../cli/apply/kit.ts";

@@ -1,8 +1,8 @@
 import { serialize } from "pg-protocol";
 import { expect, it } from "vitest";
 import { servePostgres } from "../../src/api/postgres/listener.ts";
-import { present } from "../../src/core/kernel/assert.ts";
 import type { QueriesApi } from "../../src/db/api.ts";
+import { present } from "../../src/kernel/assert.ts";
 import { Access } from "../../src/security/auth/access.ts";
 import { askAt } from "../api/gateway/ports.ts";
 import { connectionFrom } from "../api/http/harness.ts";

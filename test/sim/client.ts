@@ -1,7 +1,7 @@
 import type { DotKey } from "../../crdt/index.ts";
 import { dotKey, parseDotKey } from "../../crdt/index.ts";
-import type { Rng } from "../../src/core/kernel/rng.ts";
 import type { Tokens } from "../../src/db/tokens/tokens.ts";
+import type { Rng } from "../../src/kernel/rng.ts";
 import type { PartitionSeen } from "../../src/replica/api.ts";
 import type { RowKey } from "../../src/storage/store.ts";
 import type { History, Seen, WriteAttempt } from "./checkers/history.ts";

@@ -1,9 +1,9 @@
 import type { RaftSettings } from "../../src/cluster/raft-driver/settings.ts";
-import { InputError, present } from "../../src/core/kernel/assert.ts";
-import { utf8 } from "../../src/core/kernel/bytes.ts";
-import type { Sha256 } from "../../src/core/kernel/hashing.ts";
-import { parseNodeId, parseRegion } from "../../src/core/kernel/ids.ts";
 import type { Engine, TableFiles } from "../../src/db/sql/backend.ts";
+import { InputError, present } from "../../src/kernel/assert.ts";
+import { utf8 } from "../../src/kernel/bytes.ts";
+import type { Sha256 } from "../../src/kernel/hashing.ts";
+import { parseNodeId, parseRegion } from "../../src/kernel/ids.ts";
 import { type NodeExtras, type RunningNode, startNode } from "../../src/node/node.ts";
 import { LAYOUT, type Replica } from "../../src/replica/replica.ts";
 import type { Tuning } from "../../src/replica/wiring.ts";

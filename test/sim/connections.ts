@@ -1,4 +1,4 @@
-import type { Rng } from "../../src/core/kernel/rng.ts";
+import type { Rng } from "../../src/kernel/rng.ts";
 
 export interface Breakable {
   breakOff(): void;

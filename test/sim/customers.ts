@@ -1,6 +1,6 @@
 import { firstEndOf } from "../../crdt/index.ts";
-import { seededRng } from "../../src/core/kernel/rng.ts";
 import type { TableRow } from "../../src/db/sql/rows.ts";
+import { seededRng } from "../../src/kernel/rng.ts";
 import { Asker } from "./asker.ts";
 import { Archivist } from "./backups.ts";
 import { BoundedReads } from "./bounded-reads.ts";

@@ -1,7 +1,7 @@
 import { expect, it } from "vitest";
 import { allShards } from "../../src/cluster/placement/shard-map.ts";
-import { present } from "../../src/core/kernel/assert.ts";
-import { seededRng } from "../../src/core/kernel/rng.ts";
+import { present } from "../../src/kernel/assert.ts";
+import { seededRng } from "../../src/kernel/rng.ts";
 import { inCluster, startOne } from "../cluster/control-plane/clusters.ts";
 import { Violations } from "./checkers/history.ts";
 import type { SimCluster } from "./cluster.ts";

@@ -1,7 +1,7 @@
 import type { Add } from "../../crdt/index.ts";
 import type { Offline } from "../../src/client/offline/types.ts";
-import { MARK_KEYS } from "../../src/core/kernel/device-mark-keys.ts";
-import { type Rng, shuffle } from "../../src/core/kernel/rng.ts";
+import { MARK_KEYS } from "../../src/kernel/device-mark-keys.ts";
+import { type Rng, shuffle } from "../../src/kernel/rng.ts";
 import type { Asker } from "./asker.ts";
 import { checkEdits, type DeviceEdit, type Final } from "./checkers/device-edits.ts";
 import type { Written } from "./checkers/disk-state.ts";

@@ -1,4 +1,4 @@
-import type { Rng } from "../../src/core/kernel/rng.ts";
+import type { Rng } from "../../src/kernel/rng.ts";
 import { EMPTY_IMAGE } from "../../src/storage/memory/image.ts";
 import { damageRow, damageSums, type StoreImage } from "../../src/storage/memory/store.ts";
 import { type DiskState, seqOf } from "./checkers/disk-state.ts";

@@ -1,6 +1,6 @@
 import { describe, expect, test } from "vitest";
-import { InputError } from "../../src/core/kernel/assert.ts";
-import { utf8 } from "../../src/core/kernel/bytes.ts";
+import { InputError } from "../../src/kernel/assert.ts";
+import { utf8 } from "../../src/kernel/bytes.ts";
 import { type Commit, commitOf, type Store } from "../../src/storage/store.ts";
 import { SimKernel, type SimNode } from "./env.ts";
 

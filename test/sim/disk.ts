@@ -1,5 +1,5 @@
-import { assert, InputError } from "../../src/core/kernel/assert.ts";
-import type { Rng } from "../../src/core/kernel/rng.ts";
+import { assert, InputError } from "../../src/kernel/assert.ts";
+import type { Rng } from "../../src/kernel/rng.ts";
 import type { Disk } from "../../src/runtime/env/env.ts";
 import { BlobImage, memoryBlobs } from "../../src/storage/blobs/memory.ts";
 import { MemoryRaftStore, type RaftImage } from "../../src/storage/memory/raft-store.ts";

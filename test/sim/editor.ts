@@ -1,6 +1,6 @@
 import * as Y from "yjs";
-import { toBase64Url } from "../../src/core/kernel/bytes.ts";
-import type { Rng } from "../../src/core/kernel/rng.ts";
+import { toBase64Url } from "../../src/kernel/bytes.ts";
+import type { Rng } from "../../src/kernel/rng.ts";
 import { editOf } from "../../src/replica/documents/yjs-author.ts";
 import type { HotKey, Intent } from "./workload.ts";
 

@@ -1,4 +1,4 @@
-import { type Rng, shuffle } from "../../src/core/kernel/rng.ts";
+import { type Rng, shuffle } from "../../src/kernel/rng.ts";
 import { EMPTY_IMAGE } from "../../src/storage/memory/image.ts";
 import type { SimCluster } from "./cluster.ts";
 import type { Replicas } from "./replicas.ts";

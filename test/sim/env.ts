@@ -1,7 +1,7 @@
 import { brotliCompressSync, brotliDecompressSync } from "node:zlib";
-import { assert } from "../../src/core/kernel/assert.ts";
-import { utf8 } from "../../src/core/kernel/bytes.ts";
-import { type Rng, seededRng } from "../../src/core/kernel/rng.ts";
+import { assert } from "../../src/kernel/assert.ts";
+import { utf8 } from "../../src/kernel/bytes.ts";
+import { type Rng, seededRng } from "../../src/kernel/rng.ts";
 import type { Address, Compression, Env, Log } from "../../src/runtime/env/env.ts";
 import { makeAead } from "../../src/runtime/env/real/aead.ts";
 import { PACKING_OPTIONS, packing as realPacking } from "../../src/runtime/env/real/compression.ts";

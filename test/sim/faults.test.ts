@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
 import { slotsOf } from "../../crdt/index.ts";
-import { present } from "../../src/core/kernel/assert.ts";
-import { seededRng } from "../../src/core/kernel/rng.ts";
+import { present } from "../../src/kernel/assert.ts";
+import { seededRng } from "../../src/kernel/rng.ts";
 import { damageSums } from "../../src/storage/memory/store.ts";
 import { Violations } from "./checkers/history.ts";
 import { SimCluster, type SimClusterOptions, THREE_REGIONS } from "./cluster.ts";

@@ -1,6 +1,6 @@
-import { assertNever } from "../../src/core/kernel/assert.ts";
-import type { Rng } from "../../src/core/kernel/rng.ts";
 import type { Move } from "../../src/core/metadata/moves.ts";
+import { assertNever } from "../../src/kernel/assert.ts";
+import type { Rng } from "../../src/kernel/rng.ts";
 import { type AimedFault, Aims, INSTANT_FAULTS, isAimed } from "./aimed-faults.ts";
 import type { SimCluster } from "./cluster.ts";
 import { Departures } from "./departures.ts";

@@ -1,5 +1,5 @@
 import { expect, it } from "vitest";
-import { seededRng } from "../../src/core/kernel/rng.ts";
+import { seededRng } from "../../src/kernel/rng.ts";
 import { LAYOUT } from "../../src/replica/replica.ts";
 import { Asker } from "./asker.ts";
 import { Violations } from "./checkers/history.ts";

@@ -1,6 +1,6 @@
 import { plain } from "../../src/client/typed-values.ts";
-import type { Rng } from "../../src/core/kernel/rng.ts";
 import { HEARTBEAT_MS } from "../../src/db/event-queue.ts";
+import type { Rng } from "../../src/kernel/rng.ts";
 import type { Asker } from "./asker.ts";
 import type { Violations } from "./checkers/history.ts";
 import { ToldEnds } from "./checkers/told-ends.ts";

@@ -1,5 +1,5 @@
-import { present } from "../../src/core/kernel/assert.ts";
-import { isMarkKey } from "../../src/core/kernel/device-mark-keys.ts";
+import { present } from "../../src/kernel/assert.ts";
+import { isMarkKey } from "../../src/kernel/device-mark-keys.ts";
 import type { ReadResult } from "../../src/replica/api.ts";
 import type { RowKey } from "../../src/storage/store.ts";
 import type { Explained, FinalNode } from "./checkers/final.ts";

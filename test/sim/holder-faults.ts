@@ -1,9 +1,9 @@
 import { holdersOf } from "../../src/cluster/placement/shard-map.ts";
-import { hasFeature } from "../../src/core/kernel/features.ts";
-import { type Rng, shuffle } from "../../src/core/kernel/rng.ts";
 import type { Step } from "../../src/core/metadata/holder-commands.ts";
 import type { Holders } from "../../src/core/metadata/homes.ts";
 import type { Move } from "../../src/core/metadata/moves.ts";
+import { hasFeature } from "../../src/kernel/features.ts";
+import { type Rng, shuffle } from "../../src/kernel/rng.ts";
 import type { SimCluster } from "./cluster.ts";
 import { hasDamage } from "./disk-faults.ts";
 import { newestState, proposeAt, sendJson } from "./homes.ts";

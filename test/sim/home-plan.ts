@@ -1,4 +1,4 @@
-import { seededRng } from "../../src/core/kernel/rng.ts";
+import { seededRng } from "../../src/kernel/rng.ts";
 import type { NodeSpec } from "./cluster.ts";
 import { PROMISED } from "./customer.ts";
 import type { PromiseName } from "./customers.ts";

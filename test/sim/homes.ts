@@ -2,10 +2,10 @@ import { type CommandRequest, OutcomeUnknown } from "../../src/cluster/control-p
 import { initialPlacement } from "../../src/cluster/placement/balancer/initial-placement.ts";
 import { allShards, holdersOf, type Shard } from "../../src/cluster/placement/shard-map.ts";
 import type { HeldShard } from "../../src/cluster/placement/shards/held-shard.ts";
-import { InputError, present } from "../../src/core/kernel/assert.ts";
 import type { Step } from "../../src/core/metadata/holder-commands.ts";
 import { type Holders, type HomeSettings, nodesOf } from "../../src/core/metadata/homes.ts";
 import type { ControlState } from "../../src/core/metadata/state.ts";
+import { InputError, present } from "../../src/kernel/assert.ts";
 import type { RunningNode } from "../../src/node/node.ts";
 import type { NodeSpec, SimCluster } from "./cluster.ts";
 import type { ClientResponse } from "./http.ts";

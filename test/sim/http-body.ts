@@ -1,4 +1,4 @@
-import { EMPTY_BYTES } from "../../src/core/kernel/bytes.ts";
+import { EMPTY_BYTES } from "../../src/kernel/bytes.ts";
 import type { BufferedResponse } from "../../src/runtime/env/env.ts";
 import type { Core } from "./life.ts";
 

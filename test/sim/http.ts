@@ -1,4 +1,4 @@
-import { EMPTY_BYTES } from "../../src/core/kernel/bytes.ts";
+import { EMPTY_BYTES } from "../../src/kernel/bytes.ts";
 import {
   type Address,
   type BufferedHandler,

@@ -1,4 +1,4 @@
-import { assert } from "../../src/core/kernel/assert.ts";
+import { assert } from "../../src/kernel/assert.ts";
 import type { Clock, Timer, Timers } from "../../src/runtime/env/env.ts";
 import { PHASE_SOON, PHASE_TIMERS, Scheduler, TICK_MS, TURN_MS } from "./scheduler.ts";
 import { type EventKind, hashText, NOBODY, Trace } from "./trace.ts";

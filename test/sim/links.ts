@@ -1,4 +1,4 @@
-import type { Rng } from "../../src/core/kernel/rng.ts";
+import type { Rng } from "../../src/kernel/rng.ts";
 import { Connections } from "./connections.ts";
 
 /** Where something is: a node on its machine, or a client somewhere. */

@@ -1,6 +1,6 @@
 import { expect, it } from "vitest";
 import { allShards, type Shard } from "../../src/cluster/placement/shard-map.ts";
-import { present } from "../../src/core/kernel/assert.ts";
+import { present } from "../../src/kernel/assert.ts";
 import { inCluster, startOne } from "../cluster/control-plane/clusters.ts";
 import type { SimCluster } from "./cluster.ts";
 import { founded, holdersNow, newestState, setHome, settled, takeSteps } from "./homes.ts";

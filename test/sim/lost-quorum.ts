@@ -1,6 +1,6 @@
 import { recover } from "../../src/cluster/control-plane/quorum-recovery.ts";
 import { allShards } from "../../src/cluster/placement/shard-map.ts";
-import { present } from "../../src/core/kernel/assert.ts";
+import { present } from "../../src/kernel/assert.ts";
 import { readRecords } from "../../src/storage/raft-records.ts";
 import type { SimCluster } from "./cluster.ts";
 import { haveTheirCopies } from "./home-watch.ts";

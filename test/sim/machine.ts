@@ -1,4 +1,4 @@
-import { InputError } from "../../src/core/kernel/assert.ts";
+import { InputError } from "../../src/kernel/assert.ts";
 import { type Address, formatAddress, type Stream } from "../../src/runtime/env/env.ts";
 import type { HttpService } from "./http.ts";
 import type { Death, Life, NodeClock } from "./life.ts";

@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import { LEVEL_KNOWN } from "../../src/core/kernel/features.ts";
+import { LEVEL_KNOWN } from "../../src/kernel/features.ts";
 import { AIMED_FAULTS, isAimed } from "./aimed-faults.ts";
 import { campaign } from "./campaign.ts";
 import { MIX_NAMES, MIXES, type MixName } from "./mixes.ts";

@@ -1,5 +1,5 @@
-import { seededRng } from "../../src/core/kernel/rng.ts";
 import { EVERYWHERE_NAME } from "../../src/core/metadata/homes.ts";
+import { seededRng } from "../../src/kernel/rng.ts";
 import { HOME, type HomeOutline, type HomePlan } from "./home-plan.ts";
 import type { Fault } from "./plan.ts";
 import { BUCKET, pick } from "./workload.ts";

@@ -1,6 +1,6 @@
 import type { Op } from "../../crdt/index.ts";
 import { encodeElement, MAX_DEPTH } from "../../crdt/index.ts";
-import type { Rng } from "../../src/core/kernel/rng.ts";
+import type { Rng } from "../../src/kernel/rng.ts";
 import { BUCKET, deletion, drawIntent, type HotKey, type Intent, type Near, pick, put } from "./workload.ts";
 
 /** Small ones are met often, and cost little. */

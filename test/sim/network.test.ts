@@ -1,5 +1,5 @@
 import { describe, expect, test } from "vitest";
-import { concatBytes, utf8 } from "../../src/core/kernel/bytes.ts";
+import { concatBytes, utf8 } from "../../src/kernel/bytes.ts";
 import type { Stream } from "../../src/runtime/env/env.ts";
 import { SimKernel } from "./env.ts";
 

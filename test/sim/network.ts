@@ -1,5 +1,5 @@
-import { assert } from "../../src/core/kernel/assert.ts";
-import { copyBytes } from "../../src/core/kernel/bytes.ts";
+import { assert } from "../../src/kernel/assert.ts";
+import { copyBytes } from "../../src/kernel/bytes.ts";
 import {
   type Address,
   type BufferedHandler,

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "vitest";
-import { utf8 } from "../../src/core/kernel/bytes.ts";
+import { utf8 } from "../../src/kernel/bytes.ts";
 import type { HttpLimits } from "../../src/runtime/env/env.ts";
 import { wait } from "../../src/runtime/env/env-claims.test-kit.ts";
 import { commitOf } from "../../src/storage/store.ts";

@@ -1,4 +1,4 @@
-import { present } from "../../src/core/kernel/assert.ts";
+import { present } from "../../src/kernel/assert.ts";
 import type { Disk, Log } from "../../src/runtime/env/env.ts";
 import type { StoreImage } from "../../src/storage/memory/store.ts";
 import type { Commit, Store } from "../../src/storage/store.ts";

@@ -1,6 +1,6 @@
 import { type Entry, encodeElement, encodeEntry } from "../../crdt/index.ts";
-import type { ActorId } from "../../src/core/kernel/ids.ts";
 import { partitionOfKey } from "../../src/db/local-shard.ts";
+import type { ActorId } from "../../src/kernel/ids.ts";
 import { sha256 } from "../../src/runtime/env/real/env.ts";
 import type { SimCluster } from "./cluster.ts";
 

@@ -1,6 +1,6 @@
 import type { CommandRequest } from "../../src/cluster/control-plane/api.ts";
-import type { Rng } from "../../src/core/kernel/rng.ts";
 import type { Move, Phase } from "../../src/core/metadata/moves.ts";
+import type { Rng } from "../../src/kernel/rng.ts";
 import type { SimCluster } from "./cluster.ts";
 import type { Trouble } from "./faults.ts";
 import { newestState, proposeAt } from "./homes.ts";

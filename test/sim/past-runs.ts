@@ -1,6 +1,6 @@
 import { type Layout, packActors, packVectors } from "../../crdt/index.ts";
-import { present } from "../../src/core/kernel/assert.ts";
-import { type ActorId, makeActorId, parseNodeId, startOfActor } from "../../src/core/kernel/ids.ts";
+import { present } from "../../src/kernel/assert.ts";
+import { type ActorId, makeActorId, parseNodeId, startOfActor } from "../../src/kernel/ids.ts";
 import { MerkleDigests } from "../../src/replica/rows/merkle-digests.ts";
 import { loadVectors } from "../../src/replica/rows/stored-vectors.ts";
 import type { StoreImage } from "../../src/storage/memory/image.ts";

@@ -1,7 +1,7 @@
 import { openOn } from "../../src/client/offline/offline.ts";
 import type { Offline, OfflineOptions } from "../../src/client/offline/types.ts";
 import type { Counter, NamedBucket, Register, SetOf } from "../../src/client/types.ts";
-import type { Rng } from "../../src/core/kernel/rng.ts";
+import type { Rng } from "../../src/kernel/rng.ts";
 import { MemoryDevice, type MemoryTab } from "../client/offline/memory-device.ts";
 import type { SimCluster } from "./cluster.ts";
 import type { ClientResponse } from "./http.ts";

@@ -1,6 +1,6 @@
 import type { Layout } from "../../crdt/index.ts";
 import type { ProfileName } from "../../gossip/swim/profile.ts";
-import { type Rng, seededRng, shuffle } from "../../src/core/kernel/rng.ts";
+import { type Rng, seededRng, shuffle } from "../../src/kernel/rng.ts";
 import { LAYOUT } from "../../src/replica/replica.ts";
 import { AIMED_FAULTS, type AimedFault, isAimed } from "./aimed-faults.ts";
 import type { Habits } from "./client.ts";

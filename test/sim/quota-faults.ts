@@ -1,4 +1,4 @@
-import type { Rng } from "../../src/core/kernel/rng.ts";
+import type { Rng } from "../../src/kernel/rng.ts";
 import type { SimCluster } from "./cluster.ts";
 import { sendJson } from "./homes.ts";
 import { BUCKET, pick } from "./workload.ts";

@@ -1,4 +1,4 @@
-import { assert } from "../../src/core/kernel/assert.ts";
+import { assert } from "../../src/kernel/assert.ts";
 import type { MemoryRaftStore } from "../../src/storage/memory/raft-store.ts";
 import type { RaftStore } from "../../src/storage/raft-store.ts";
 import { DiskFullError } from "../../src/storage/store.ts";

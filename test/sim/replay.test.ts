@@ -1,5 +1,5 @@
 import { describe, expect, test } from "vitest";
-import { utf8 } from "../../src/core/kernel/bytes.ts";
+import { utf8 } from "../../src/kernel/bytes.ts";
 import type { HttpLimits } from "../../src/runtime/env/env.ts";
 import { commitOf } from "../../src/storage/store.ts";
 import { SimKernel, type SimNode } from "./env.ts";

@@ -1,5 +1,5 @@
 import { EVERYWHERE, type Hashing, type Shard, shardAt, shardIn } from "../../src/cluster/placement/shard-map.ts";
-import { present } from "../../src/core/kernel/assert.ts";
+import { present } from "../../src/kernel/assert.ts";
 import type { Replica } from "../../src/replica/replica.ts";
 import type { StoreImage } from "../../src/storage/memory/store.ts";
 import type { RowKey } from "../../src/storage/store.ts";

@@ -1,8 +1,8 @@
 import type { CommandRequest } from "../../src/cluster/control-plane/api.ts";
 import { initialPlacement } from "../../src/cluster/placement/balancer/initial-placement.ts";
-import { present } from "../../src/core/kernel/assert.ts";
 import { homeNamed } from "../../src/core/metadata/resharding.ts";
 import type { ControlState } from "../../src/core/metadata/state.ts";
+import { present } from "../../src/kernel/assert.ts";
 import { HOME } from "./home-plan.ts";
 
 /** The command that begins the run's one resharding, or that turns it back. Null once it has ended: the checkers know two generations. */

@@ -1,10 +1,10 @@
 import { Policies } from "../../src/core/conflicts/policy.ts";
-import type { Rng } from "../../src/core/kernel/rng.ts";
 import { homeOf } from "../../src/core/metadata/homes.ts";
 import type { AgreedTable, Column, Declaration } from "../../src/core/metadata/tables.ts";
 import type { KeptTable } from "../../src/db/sql/backend.ts";
 import { tableOwnersOf } from "../../src/db/sql/homes/table-owners.ts";
 import type { TableRow } from "../../src/db/sql/rows.ts";
+import type { Rng } from "../../src/kernel/rng.ts";
 import { openMemoryStore } from "../../src/storage/memory/store.ts";
 import type { KeyRange, RowRead } from "../../src/storage/store.ts";
 import type { FinalNode } from "./checkers/final.ts";

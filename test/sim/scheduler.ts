@@ -1,4 +1,4 @@
-import { assert } from "../../src/core/kernel/assert.ts";
+import { assert } from "../../src/kernel/assert.ts";
 import { guardThisTurn, realSetImmediate } from "./guards.ts";
 
 /** Among events of one moment: timers run before sockets are read, as in libuv, and `soon` comes after both. A node that

@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import { seededRng, shuffle } from "../../src/core/kernel/rng.ts";
+import { seededRng, shuffle } from "../../src/kernel/rng.ts";
 import { seedsFor } from "../seed.ts";
 import { SelfJoining } from "./self-joining.ts";
 

@@ -1,8 +1,8 @@
 import { type BootstrapActions, ClusterDiscovery } from "../../src/cluster/bootstrap/discovery.ts";
 import { Invitations } from "../../src/cluster/bootstrap/invitations.ts";
 import type { Wait } from "../../src/cluster/bootstrap/wait.ts";
-import { fromHex } from "../../src/core/kernel/bytes.ts";
-import { parseRegion } from "../../src/core/kernel/ids.ts";
+import { fromHex } from "../../src/kernel/bytes.ts";
+import { parseRegion } from "../../src/kernel/ids.ts";
 import { waitAtStartup } from "../../src/node/startup-wait.ts";
 import type { OwnCluster } from "../../src/runtime/config/config.ts";
 import type { Config } from "../../src/runtime/config/types.ts";

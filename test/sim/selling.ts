@@ -1,4 +1,4 @@
-import type { Rng } from "../../src/core/kernel/rng.ts";
+import type { Rng } from "../../src/kernel/rng.ts";
 import type { Asker } from "./asker.ts";
 import type { Violations } from "./checkers/history.ts";
 import { forkOfShare } from "./checkers/lost-shares.ts";

@@ -1,7 +1,7 @@
 import { VersionVector } from "../../crdt/index.ts";
-import type { ActorId } from "../../src/core/kernel/ids.ts";
 import { joinSeen } from "../../src/db/tokens/tokens.ts";
 import { isSummaryOfAnyShard, renumbered, SHARD_PARTITIONS } from "../../src/db/tokens/vector-codec.ts";
+import type { ActorId } from "../../src/kernel/ids.ts";
 import { isPlaceholder, placeholderOf, randomOfActor } from "../../src/replica/api.ts";
 import { VectorSummaries } from "../../src/replica/read/vector-summaries.ts";
 import type { Replica } from "../../src/replica/replica.ts";

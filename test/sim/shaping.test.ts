@@ -1,6 +1,6 @@
 import { describe, expect, test } from "vitest";
-import { InputError } from "../../src/core/kernel/assert.ts";
-import { concatBytes, utf8 } from "../../src/core/kernel/bytes.ts";
+import { InputError } from "../../src/kernel/assert.ts";
+import { concatBytes, utf8 } from "../../src/kernel/bytes.ts";
 import type { Address, Stream } from "../../src/runtime/env/env.ts";
 import { type NetworkRules, type ShapedNetwork, shapeNetwork } from "../../src/runtime/env/network-shaping.ts";
 import { SimKernel, type SimNode } from "./env.ts";

@@ -1,4 +1,4 @@
-import { assert } from "../../src/core/kernel/assert.ts";
+import { assert } from "../../src/kernel/assert.ts";
 import { SUCCESSOR } from "./move-plan.ts";
 import type { Fault, PlanOptions } from "./plan.ts";
 import type { SimResult } from "./simulate.ts";

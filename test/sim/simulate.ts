@@ -1,8 +1,8 @@
 import { PROFILES } from "../../gossip/index.ts";
 // Loaded before virtual time begins: nodes load it when they first need it.
 import "../../src/replica/documents/yjs.ts";
-import { seededRng } from "../../src/core/kernel/rng.ts";
 import { Tokens } from "../../src/db/tokens/tokens.ts";
+import { seededRng } from "../../src/kernel/rng.ts";
 import { BACKUPS } from "./backups.ts";
 import type { ExcuseCounts } from "./checkers/excuses.ts";
 import type { History, Violation } from "./checkers/history.ts";

@@ -1,8 +1,8 @@
 import { type IdempotencyKey, NoBounds, OutOfBounds, type SlotOp } from "../../crdt/index.ts";
 import { project } from "../../src/core/conflicts/projection.ts";
-import { InputError, present } from "../../src/core/kernel/assert.ts";
-import { levelWith } from "../../src/core/kernel/features.ts";
-import { type Rng, seededRng } from "../../src/core/kernel/rng.ts";
+import { InputError, present } from "../../src/kernel/assert.ts";
+import { levelWith } from "../../src/kernel/features.ts";
+import { type Rng, seededRng } from "../../src/kernel/rng.ts";
 import { type ClientWrite, Unavailable, type WriteResult } from "../../src/replica/api.ts";
 import type { StoreImage } from "../../src/storage/memory/store.ts";
 import { ReplicaCluster, write } from "../replica/cluster.ts";

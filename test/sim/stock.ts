@@ -1,9 +1,9 @@
 import type { Dot, IdempotencyKey, Row, SlotOp } from "../../crdt/index.ts";
 import { OutOfBounds } from "../../crdt/index.ts";
 import { project } from "../../src/core/conflicts/projection.ts";
-import { InputError, present } from "../../src/core/kernel/assert.ts";
-import { levelWith } from "../../src/core/kernel/features.ts";
-import { type Rng, seededRng } from "../../src/core/kernel/rng.ts";
+import { InputError, present } from "../../src/kernel/assert.ts";
+import { levelWith } from "../../src/kernel/features.ts";
+import { type Rng, seededRng } from "../../src/kernel/rng.ts";
 import { Unavailable } from "../../src/replica/api.ts";
 import type { StoreImage } from "../../src/storage/memory/store.ts";
 import { ReplicaCluster, write } from "../replica/cluster.ts";

@@ -1,5 +1,5 @@
-import { assert } from "../../src/core/kernel/assert.ts";
-import { concatBytes, copyBytes } from "../../src/core/kernel/bytes.ts";
+import { assert } from "../../src/kernel/assert.ts";
+import { concatBytes, copyBytes } from "../../src/kernel/bytes.ts";
 import type { Address, Stream, StreamHandlers } from "../../src/runtime/env/env.ts";
 import type { Life } from "./life.ts";
 import type { Links } from "./links.ts";

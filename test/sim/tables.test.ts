@@ -1,5 +1,5 @@
 import { expect, it } from "vitest";
-import { seededRng } from "../../src/core/kernel/rng.ts";
+import { seededRng } from "../../src/kernel/rng.ts";
 import { SimTables } from "./tables.ts";
 
 const TABLE = { table: "t", version: 1, declaration: { bucket: "b", columns: [], indexes: [] } };

@@ -1,4 +1,3 @@
-import type { Rng } from "../../src/core/kernel/rng.ts";
 import type { AgreedTable } from "../../src/core/metadata/tables.ts";
 import {
   type Copied,
@@ -11,6 +10,7 @@ import {
   type Watermark,
 } from "../../src/db/sql/backend.ts";
 import { storedRow, type TableRow } from "../../src/db/sql/rows.ts";
+import type { Rng } from "../../src/kernel/rng.ts";
 import type { KeyRange, RowRead } from "../../src/storage/store.ts";
 
 interface Kept {

@@ -1,4 +1,4 @@
-import type { Rng } from "../../src/core/kernel/rng.ts";
+import type { Rng } from "../../src/kernel/rng.ts";
 import type { Written } from "./checkers/disk-state.ts";
 import type { FinalNode } from "./checkers/final.ts";
 import { keyId, type Violations } from "./checkers/history.ts";

@@ -1,5 +1,5 @@
-import type { Rng } from "../../src/core/kernel/rng.ts";
 import type { TableRow } from "../../src/db/sql/rows.ts";
+import type { Rng } from "../../src/kernel/rng.ts";
 import type { Answer, Asker } from "./asker.ts";
 import type { Violations } from "./checkers/history.ts";
 import type { Ledger } from "./checkers/ledger.ts";

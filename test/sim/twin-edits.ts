@@ -1,5 +1,5 @@
 import type { Counter, EditOf, Flag, MapOf, Register, SetOf } from "../../src/client/types.ts";
-import type { Rng } from "../../src/core/kernel/rng.ts";
+import type { Rng } from "../../src/kernel/rng.ts";
 import { pick } from "./workload.ts";
 
 // Random edits of records of each type, for twins.ts.

@@ -1,5 +1,5 @@
-import { LEVEL_KNOWN } from "../../src/core/kernel/features.ts";
-import { type Rng, shuffle } from "../../src/core/kernel/rng.ts";
+import { LEVEL_KNOWN } from "../../src/kernel/features.ts";
+import { type Rng, shuffle } from "../../src/kernel/rng.ts";
 import type { SimCluster } from "./cluster.ts";
 import { proposeAt } from "./homes.ts";
 import { pick } from "./workload.ts";

@@ -1,7 +1,7 @@
 import { PROFILES } from "../../gossip/index.ts";
 import { delayMsBetween, SITES, type Site } from "../../src/cli/demo/sites.ts";
-import { present } from "../../src/core/kernel/assert.ts";
 import { partitionOfKey } from "../../src/db/local-shard.ts";
+import { present } from "../../src/kernel/assert.ts";
 import type { Config } from "../../src/runtime/config/types.ts";
 import { settingsOf } from "../runtime/config/settings-of.ts";
 import { SimCluster, type SimClusterOptions } from "./cluster.ts";

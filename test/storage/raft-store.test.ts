@@ -2,9 +2,9 @@ import { copyFile, mkdtemp, readdir, readFile, rm, stat, writeFile } from "node:
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, describe, expect, it } from "vitest";
-import { utf8 } from "../../src/core/kernel/bytes.ts";
-import { seededRng } from "../../src/core/kernel/rng.ts";
 import { bootstrapState, NOTHING_SAVED } from "../../src/core/raft/core.ts";
+import { utf8 } from "../../src/kernel/bytes.ts";
+import { seededRng } from "../../src/kernel/rng.ts";
 import { MemoryRaftStore, type RaftImage } from "../../src/storage/memory/raft-store.ts";
 import { afterSave, firstState } from "../../src/storage/raft-records.ts";
 import { describeRaftStore } from "../../src/storage/raft-store.test-kit.ts";

@@ -3,7 +3,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import sqlite3 from "sqlite3";
 import { afterAll, beforeAll, expect, it, onTestFinished, vi } from "vitest";
-import { present } from "../../src/core/kernel/assert.ts";
+import { present } from "../../src/kernel/assert.ts";
 import { OPENING_SQL } from "../../src/storage/sqlite/conflict-index.ts";
 import { Connection } from "../../src/storage/sqlite/connection.ts";
 import { sqlEngine } from "../../src/storage/sqlite/engines.ts";

@@ -3,7 +3,7 @@ import { cpSync, mkdtempSync, renameSync, rmSync, statSync, writeFileSync } from
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, describe, expect, it } from "vitest";
-import { makeActorId, parseNodeId } from "../../src/core/kernel/ids.ts";
+import { makeActorId, parseNodeId } from "../../src/kernel/ids.ts";
 import { backstopPages, PAGE_BYTES } from "../../src/storage/sqlite/checkpoints.ts";
 import { openSqliteStore } from "../../src/storage/sqlite/store.ts";
 import type { Store } from "../../src/storage/store.ts";

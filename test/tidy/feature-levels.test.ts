@@ -1,7 +1,7 @@
 import { expect, it } from "vitest";
 import { codeOnly, readTree } from "./tree.ts";
 
-const TABLE = "src/core/kernel/features.ts";
+const TABLE = "src/kernel/features.ts";
 
 const LEVEL = String.raw`(?:[fF]eatureLevel(?:\(\))?(?: \?\? \d\))?|LEVEL_KNOWN|knownToAll)`;
 const COMPARES = " (?:[<>]=?|[!=]==) ";

@@ -6,7 +6,7 @@ export const LAYERS: readonly string[] = [
   "src/package.ts",
   "src/platform.ts",
   "src/source-lines.ts",
-  "src/core/kernel",
+  "src/kernel",
   "crdt",
   "gossip",
   "src/core",

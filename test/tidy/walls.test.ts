@@ -70,7 +70,7 @@ const SINS: readonly Sin[] = [
     })),
   ]),
   {
-    into: "src/core/kernel",
+    into: "src/kernel",
     what: "Date.now()",
     code: "export const nowMs: number = Date.now();",
     lint: "noRestrictedGlobals",
@@ -121,7 +121,7 @@ const SINS: readonly Sin[] = [
 /** Imports against the arrows between projects of their own: the build stops them. A file is complained of once per project,
  *  so no target may be one that another one imports. */
 const CROSSINGS: readonly (readonly [into: string, target: string])[] = [
-  ["src/core/kernel", "crdt/index.ts"],
+  ["src/kernel", "crdt/index.ts"],
   ["crdt", "src/storage/store.ts"],
   ["crdt", "gossip/index.ts"],
   ["gossip/swim", "crdt/index.ts"],
@@ -168,7 +168,7 @@ beforeAll(() => {
 
   const tsc = run("typescript/bin/tsc", [
     "-b",
-    "src/core/kernel",
+    "src/kernel",
     "crdt",
     "gossip",
     "src/core/conflicts",

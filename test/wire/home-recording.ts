@@ -1,5 +1,5 @@
-import { present } from "../../src/core/kernel/assert.ts";
-import { fromHex, toHex, utf8 } from "../../src/core/kernel/bytes.ts";
+import { present } from "../../src/kernel/assert.ts";
+import { fromHex, toHex, utf8 } from "../../src/kernel/bytes.ts";
 import type { Stream } from "../../src/runtime/env/env.ts";
 import type { Channel, Message } from "../../src/runtime/transport/channels.ts";
 import { FRAME, FrameReader } from "../../src/runtime/transport/frames.ts";

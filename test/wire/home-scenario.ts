@@ -1,4 +1,4 @@
-import { present } from "../../src/core/kernel/assert.ts";
+import { present } from "../../src/kernel/assert.ts";
 import { clientAt, numbered, puts, type Reply } from "../cluster/placement/records-kit.ts";
 import { YjsClient } from "../replica/documents/yjs-client.ts";
 import { bearer, type SimCluster } from "../sim/cluster.ts";

@@ -1,4 +1,4 @@
-import { toHex } from "../../src/core/kernel/bytes.ts";
+import { toHex } from "../../src/kernel/bytes.ts";
 import type { Tuning } from "../../src/replica/wiring.ts";
 import type { Stream } from "../../src/runtime/env/env.ts";
 import { FRAME, FrameReader } from "../../src/runtime/transport/frames.ts";

@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { LEVEL_KNOWN } from "../../src/core/kernel/features.ts";
+import { LEVEL_KNOWN } from "../../src/kernel/features.ts";
 import { replicateAtLevel } from "../sim/level-three.ts";
 import { withRealLayout } from "../sim/real-layout.ts";
 import { recordPeerFrames, samplesOf } from "./peer-recording.ts";

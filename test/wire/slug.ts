@@ -1,4 +1,4 @@
-import { InputError } from "../../src/core/kernel/assert.ts";
+import { InputError } from "../../src/kernel/assert.ts";
 
 /** Of the InputError that is thrown. */
 export function slugOf(run: () => unknown): string {

@@ -1,8 +1,8 @@
-import { InputError } from "../../core/kernel/assert.ts";
-import { fromUtf8 } from "../../core/kernel/bytes.ts";
-import { isLoopbackHost } from "../../core/kernel/host-port.ts";
-import { ProblemError } from "../../core/kernel/problem-error.ts";
 import { problemOf, type Writer } from "../../db/api.ts";
+import { InputError } from "../../kernel/assert.ts";
+import { fromUtf8 } from "../../kernel/bytes.ts";
+import { isLoopbackHost } from "../../kernel/host-port.ts";
+import { ProblemError } from "../../kernel/problem-error.ts";
 import type { BufferedResponse } from "../../runtime/env/env.ts";
 import { Principal } from "../../security/auth/principal.ts";
 import type { GatewayRpc } from "../gateway/rpc.ts";

@@ -1,8 +1,8 @@
-import { InputError } from "../../core/kernel/assert.ts";
-import { compareText } from "../../core/kernel/bytes.ts";
-import { LruMap } from "../../core/kernel/lru-map.ts";
-import { ProblemError } from "../../core/kernel/problem-error.ts";
 import { clientAddressOf, type PlainChange, REMOVE_ALL, type Writer } from "../../db/api.ts";
+import { InputError } from "../../kernel/assert.ts";
+import { compareText } from "../../kernel/bytes.ts";
+import { LruMap } from "../../kernel/lru-map.ts";
+import { ProblemError } from "../../kernel/problem-error.ts";
 import { Mutex, Semaphore } from "../../storage/mutex.ts";
 import type { GatewayParts } from "../gateway/gateway.ts";
 import type { CatalogSync } from "./catalog-sync.ts";

@@ -1,5 +1,5 @@
-import { LruMap } from "../../core/kernel/lru-map.ts";
 import { Unavailable } from "../../db/api.ts";
+import { LruMap } from "../../kernel/lru-map.ts";
 import { Pace } from "../../runtime/async/pace.ts";
 import type { Env } from "../../runtime/env/env.ts";
 

@@ -1,7 +1,7 @@
 import type { Row } from "../../../crdt/index.ts";
-import { fromUtf8 } from "../../core/kernel/bytes.ts";
-import { LruMap } from "../../core/kernel/lru-map.ts";
 import { BucketMirror } from "../../db/api.ts";
+import { fromUtf8 } from "../../kernel/bytes.ts";
+import { LruMap } from "../../kernel/lru-map.ts";
 import { Pace } from "../../runtime/async/pace.ts";
 import type { Timer } from "../../runtime/env/env.ts";
 import type { GatewayParts } from "../gateway/gateway.ts";

@@ -1,4 +1,4 @@
-import { compareText } from "../../core/kernel/bytes.ts";
+import { compareText } from "../../kernel/bytes.ts";
 import { type Instance, identityOf, keyOf, statusOf } from "./instance.ts";
 import type { Liveness } from "./node-liveness.ts";
 

@@ -1,6 +1,6 @@
 import { ipToBytes } from "../../../gossip/index.ts";
-import { fromHex, toHex } from "../../core/kernel/bytes.ts";
-import type { Rng } from "../../core/kernel/rng.ts";
+import { fromHex, toHex } from "../../kernel/bytes.ts";
+import type { Rng } from "../../kernel/rng.ts";
 import { type Listed, withOwnerHealth, withTags } from "./catalog.ts";
 import { CODE, type DnsAnswer, type DnsQuestion, encodeName, type Reply, TYPE } from "./dns-wire.ts";
 import { addressOf, type Instance, statusOf } from "./instance.ts";

@@ -1,6 +1,6 @@
-import { InputError } from "../../core/kernel/assert.ts";
-import { BinaryCursor, bigEndian } from "../../core/kernel/binary-cursor.ts";
-import { concatBytes, EMPTY_BYTES } from "../../core/kernel/bytes.ts";
+import { InputError } from "../../kernel/assert.ts";
+import { BinaryCursor, bigEndian } from "../../kernel/binary-cursor.ts";
+import { concatBytes, EMPTY_BYTES } from "../../kernel/bytes.ts";
 
 // Parses DNS questions and encodes replies (RFC 1035, 2782, 6891).
 

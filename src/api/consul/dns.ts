@@ -1,6 +1,6 @@
-import { BinaryCursor, bigEndian } from "../../core/kernel/binary-cursor.ts";
-import { concatBytes, EMPTY_BYTES } from "../../core/kernel/bytes.ts";
 import { clientAddressOf, isTransient } from "../../db/api.ts";
+import { BinaryCursor, bigEndian } from "../../kernel/binary-cursor.ts";
+import { concatBytes, EMPTY_BYTES } from "../../kernel/bytes.ts";
 import { Pace } from "../../runtime/async/pace.ts";
 import { isIn } from "../../runtime/config/networks.ts";
 import { PRIVATE_NETWORKS } from "../../runtime/config/settings.ts";

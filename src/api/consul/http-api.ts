@@ -1,6 +1,6 @@
 import { z } from "zod";
-import { InputError } from "../../core/kernel/assert.ts";
 import { check, type Problem, parseToStore } from "../../db/api.ts";
+import { InputError } from "../../kernel/assert.ts";
 import { Pace } from "../../runtime/async/pace.ts";
 import type { BufferedResponse } from "../../runtime/env/env.ts";
 import type { GatewayParts } from "../gateway/gateway.ts";

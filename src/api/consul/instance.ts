@@ -1,7 +1,7 @@
 import { z } from "zod";
 import { compareHlc, type Row } from "../../../crdt/index.ts";
-import { utf8 } from "../../core/kernel/bytes.ts";
 import { type PlainOp, storedIn } from "../../db/api.ts";
+import { utf8 } from "../../kernel/bytes.ts";
 
 // The stored form of a service instance: one register with all its checks. In a map, a changed check would survive a concurrent
 // deregistration.

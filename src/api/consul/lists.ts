@@ -1,4 +1,4 @@
-import { compareText } from "../../core/kernel/bytes.ts";
+import { compareText } from "../../kernel/bytes.ts";
 import type { InstanceHealth } from "./catalog.ts";
 import { type Check, type Instance, statusOf } from "./instance.ts";
 import type { NodeInfo, NodeList } from "./node-list.ts";

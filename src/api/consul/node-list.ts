@@ -1,6 +1,6 @@
-import { fromUtf8, toHex, utf8 } from "../../core/kernel/bytes.ts";
-import { splitHostPort } from "../../core/kernel/host-port.ts";
 import type { BucketMirror } from "../../db/api.ts";
+import { fromUtf8, toHex, utf8 } from "../../kernel/bytes.ts";
+import { splitHostPort } from "../../kernel/host-port.ts";
 import { type GatewayParts, inBackground } from "../gateway/gateway.ts";
 import type { GatewayRpc } from "../gateway/rpc.ts";
 import { type Liveness, NodeLiveness } from "./node-liveness.ts";

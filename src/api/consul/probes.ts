@@ -1,7 +1,7 @@
 import { ipToBytes } from "../../../gossip/index.ts";
-import { InputError } from "../../core/kernel/assert.ts";
-import { concatBytes, toBase64Url, utf8 } from "../../core/kernel/bytes.ts";
-import { Mac } from "../../core/kernel/mac.ts";
+import { InputError } from "../../kernel/assert.ts";
+import { concatBytes, toBase64Url, utf8 } from "../../kernel/bytes.ts";
+import { Mac } from "../../kernel/mac.ts";
 import { isIn } from "../../runtime/config/networks.ts";
 import { type Address, parseAddress } from "../../runtime/env/env.ts";
 import type { GatewayParts } from "../gateway/gateway.ts";

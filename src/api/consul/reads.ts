@@ -1,7 +1,7 @@
-import { InputError } from "../../core/kernel/assert.ts";
-import { toHex, utf8 } from "../../core/kernel/bytes.ts";
-import { splitHostPort } from "../../core/kernel/host-port.ts";
-import { ProblemError } from "../../core/kernel/problem-error.ts";
+import { InputError } from "../../kernel/assert.ts";
+import { toHex, utf8 } from "../../kernel/bytes.ts";
+import { splitHostPort } from "../../kernel/host-port.ts";
+import { ProblemError } from "../../kernel/problem-error.ts";
 import { parseDurationMs } from "../../runtime/config/units.ts";
 import type { BufferedResponse } from "../../runtime/env/env.ts";
 import type { GatewayParts } from "../gateway/gateway.ts";

@@ -1,8 +1,8 @@
 import { z } from "zod";
-import { InputError } from "../../core/kernel/assert.ts";
-import { splitHostPort } from "../../core/kernel/host-port.ts";
-import { ProblemError } from "../../core/kernel/problem-error.ts";
 import { check } from "../../db/api.ts";
+import { InputError } from "../../kernel/assert.ts";
+import { splitHostPort } from "../../kernel/host-port.ts";
+import { ProblemError } from "../../kernel/problem-error.ts";
 import { parseDurationMs } from "../../runtime/config/units.ts";
 import { CHECKS_MAX, type Check, type Instance, isMaintenance, STATUSES } from "./instance.ts";
 

@@ -1,6 +1,6 @@
-import { utf8 } from "../../core/kernel/bytes.ts";
-import { LruMap } from "../../core/kernel/lru-map.ts";
-import { sizesOf } from "../../core/kernel/memory-sizes.ts";
+import { utf8 } from "../../kernel/bytes.ts";
+import { LruMap } from "../../kernel/lru-map.ts";
+import { sizesOf } from "../../kernel/memory-sizes.ts";
 import { Pace } from "../../runtime/async/pace.ts";
 import type { BufferedResponse, Env } from "../../runtime/env/env.ts";
 import { PLAIN_HEADERS } from "../listener/gateway-port.ts";

@@ -1,6 +1,4 @@
 import { z } from "zod";
-import { ABORT_EARLY } from "../../core/kernel/abort-early.ts";
-import { InputError } from "../../core/kernel/assert.ts";
 import {
   type Caller,
   CLOSE,
@@ -11,6 +9,8 @@ import {
   sendBounded,
   type Viewer,
 } from "../../db/api.ts";
+import { ABORT_EARLY } from "../../kernel/abort-early.ts";
+import { InputError } from "../../kernel/assert.ts";
 import type { MessageSocket } from "../../runtime/env/env.ts";
 import type { RowKey } from "../../storage/store.ts";
 import { decodeCbor, encodeCbor } from "./cbor.ts";

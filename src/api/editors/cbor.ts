@@ -1,5 +1,5 @@
 import { Decoder, Encoder } from "cbor-x";
-import { InputError } from "../../core/kernel/assert.ts";
+import { InputError } from "../../kernel/assert.ts";
 
 // The CBOR of automerge-repo's messages. A message is checked before it is decoded, because one byte can become an object.
 

@@ -1,8 +1,8 @@
 import { hasContent, readVarString, readVarUint } from "lib0/decoding";
 import { createEncoder, toUint8Array, writeUint8Array, writeVarString, writeVarUint } from "lib0/encoding";
 import { z } from "zod";
-import { InputError } from "../../core/kernel/assert.ts";
 import { type Caller, CLOSE, callerSchema, type Hub, type ShardSockets, sendBounded } from "../../db/api.ts";
+import { InputError } from "../../kernel/assert.ts";
 import type { MessageSocket } from "../../runtime/env/env.ts";
 import type { RowKey } from "../../storage/store.ts";
 import { inOrder, type PendingMessage } from "./queue.ts";

@@ -1,7 +1,7 @@
 import { createDecoder, readVarUint, readVarUint8Array } from "lib0/decoding";
 import { createEncoder, toUint8Array, writeVarUint, writeVarUint8Array } from "lib0/encoding";
-import { InputError } from "../../core/kernel/assert.ts";
 import type { Caller, Hub, HubSession, Room, Viewer } from "../../db/api.ts";
+import { InputError } from "../../kernel/assert.ts";
 import type { RowKey } from "../../storage/store.ts";
 import type { PendingMessage } from "./queue.ts";
 import { isBaseMissing } from "./refusals.ts";

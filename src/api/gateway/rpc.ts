@@ -1,5 +1,5 @@
-import { InputError } from "../../core/kernel/assert.ts";
 import type { Database } from "../../db/api.ts";
+import { InputError } from "../../kernel/assert.ts";
 import type { ReadRequest } from "../../replica/api.ts";
 import type { BufferedResponse } from "../../runtime/env/env.ts";
 import { LinkError } from "../../runtime/transport/link.ts";

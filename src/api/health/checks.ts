@@ -1,6 +1,6 @@
-import { UPLOAD_KEYS } from "../../core/kernel/device-mark-keys.ts";
-import { hasFeature } from "../../core/kernel/features.ts";
 import { rfc3339 } from "../../db/api.ts";
+import { UPLOAD_KEYS } from "../../kernel/device-mark-keys.ts";
+import { hasFeature } from "../../kernel/features.ts";
 import { detoursOf, type HealthReport, type ReplicaStatus } from "../../replica/api.ts";
 import type { Owner } from "../../replica/types/replica-set.ts";
 import { differingVoters } from "../../runtime/config/election.ts";

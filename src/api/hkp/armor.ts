@@ -1,6 +1,6 @@
-import { bigEndian } from "../../core/kernel/binary-cursor.ts";
-import { fromBase64, toBase64 } from "../../core/kernel/bytes.ts";
-import { TextTranscoder } from "../../core/kernel/text-encoding.ts";
+import { bigEndian } from "../../kernel/binary-cursor.ts";
+import { fromBase64, toBase64 } from "../../kernel/bytes.ts";
+import { TextTranscoder } from "../../kernel/text-encoding.ts";
 import { malformed } from "./packets.ts";
 import { atOnce, type Steps, slicesOf, TURN_BYTES } from "./throttle.ts";
 

@@ -1,5 +1,5 @@
-import { InputError } from "../../core/kernel/assert.ts";
-import { utf8 } from "../../core/kernel/bytes.ts";
+import { InputError } from "../../kernel/assert.ts";
+import { utf8 } from "../../kernel/bytes.ts";
 import { arrived, type BodyLimit, mediaType, readBody } from "../listener/body.ts";
 import type { HttpRequest } from "../listener/request.ts";
 import { secretSent, unarmoring } from "./armor.ts";

@@ -1,4 +1,4 @@
-import { compareBytes, concatBytes, toHex } from "../../core/kernel/bytes.ts";
+import { compareBytes, concatBytes, toHex } from "../../kernel/bytes.ts";
 import { type HashName, hashOf } from "../../runtime/env/cryptography.ts";
 import type { Hashing } from "./keys.ts";
 import { encodePacket, type Packet, TAG } from "./packets.ts";

@@ -1,7 +1,7 @@
-import { InputError } from "../../core/kernel/assert.ts";
-import { fromBase64 } from "../../core/kernel/bytes.ts";
-import { ProblemError } from "../../core/kernel/problem-error.ts";
 import { clientAddressOf, type KeyPage, urlOf } from "../../db/api.ts";
+import { InputError } from "../../kernel/assert.ts";
+import { fromBase64 } from "../../kernel/bytes.ts";
+import { ProblemError } from "../../kernel/problem-error.ts";
 import { PeriodicTask } from "../../runtime/async/periodic-task.ts";
 import { nextTurn } from "../../runtime/async/sleep.ts";
 import type { Cryptography } from "../../runtime/env/cryptography.ts";

@@ -1,8 +1,8 @@
 import type { Row } from "../../../crdt/index.ts";
-import { InputError } from "../../core/kernel/assert.ts";
-import { concatBytes, utf8 } from "../../core/kernel/bytes.ts";
-import { ProblemError } from "../../core/kernel/problem-error.ts";
 import { type PlainChange, type PlainOp, REMOVE_ALL, type RoutedRows, seenIn, type Writer } from "../../db/api.ts";
+import { InputError } from "../../kernel/assert.ts";
+import { concatBytes, utf8 } from "../../kernel/bytes.ts";
+import { ProblemError } from "../../kernel/problem-error.ts";
 import { addTo, CERTIFICATE_BYTES_MAX, type Certificate, PRIMARY, sizeOf } from "./certificate.ts";
 import { readKey } from "./keys.ts";
 import { BUCKET, certificateIn, ENABLE, opsToStore } from "./layout.ts";

@@ -1,5 +1,5 @@
-import { BinaryCursor, bigEndian } from "../../core/kernel/binary-cursor.ts";
-import { concatBytes, fromHex, toHex } from "../../core/kernel/bytes.ts";
+import { BinaryCursor, bigEndian } from "../../kernel/binary-cursor.ts";
+import { concatBytes, fromHex, toHex } from "../../kernel/bytes.ts";
 import { type Cryptography, hashOf } from "../../runtime/env/cryptography.ts";
 import { bitsOf, malformed, numberAt } from "./packets.ts";
 

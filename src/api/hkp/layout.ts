@@ -1,6 +1,6 @@
 import type { Row } from "../../../crdt/index.ts";
-import { equalBytes, utf8 } from "../../core/kernel/bytes.ts";
 import { type PlainOp, type Stored, storedIn } from "../../db/api.ts";
+import { equalBytes, utf8 } from "../../kernel/bytes.ts";
 import { addTo, type Certificate, PRIMARY } from "./certificate.ts";
 import { type Hashing, readKey } from "./keys.ts";
 import { encodePacket, type Packet, packetsOf, TAG } from "./packets.ts";

@@ -1,6 +1,6 @@
-import { InputError, present } from "../../core/kernel/assert.ts";
-import { concatBytes } from "../../core/kernel/bytes.ts";
-import { ProblemError } from "../../core/kernel/problem-error.ts";
+import { InputError, present } from "../../kernel/assert.ts";
+import { concatBytes } from "../../kernel/bytes.ts";
+import { ProblemError } from "../../kernel/problem-error.ts";
 import type { BufferedResponse, Env } from "../../runtime/env/env.ts";
 import { Semaphore } from "../../storage/mutex.ts";
 import { PLAIN_HEADERS, textAnswer } from "../listener/gateway-port.ts";

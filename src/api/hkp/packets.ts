@@ -1,6 +1,6 @@
-import { InputError } from "../../core/kernel/assert.ts";
-import { BinaryCursor, bigEndian } from "../../core/kernel/binary-cursor.ts";
-import { concatBytes } from "../../core/kernel/bytes.ts";
+import { InputError } from "../../kernel/assert.ts";
+import { BinaryCursor, bigEndian } from "../../kernel/binary-cursor.ts";
+import { concatBytes } from "../../kernel/bytes.ts";
 
 // Reads and writes the framing of OpenPGP packets (RFC 9580, section 4).
 

@@ -1,5 +1,5 @@
-import { InputError } from "../../core/kernel/assert.ts";
-import { fromUtf8, utf8Length } from "../../core/kernel/bytes.ts";
+import { InputError } from "../../kernel/assert.ts";
+import { fromUtf8, utf8Length } from "../../kernel/bytes.ts";
 import { type Certificate, partsInOrder } from "./certificate.ts";
 import { type Hashing, keyIdOf, readKey } from "./keys.ts";
 import { type Packet, TAG } from "./packets.ts";

@@ -1,6 +1,6 @@
-import { InputError } from "../../core/kernel/assert.ts";
-import { BinaryCursor, bigEndian } from "../../core/kernel/binary-cursor.ts";
-import { concatBytes, EMPTY_BYTES, equalBytes, fromHex, toHex } from "../../core/kernel/bytes.ts";
+import { InputError } from "../../kernel/assert.ts";
+import { BinaryCursor, bigEndian } from "../../kernel/binary-cursor.ts";
+import { concatBytes, EMPTY_BYTES, equalBytes, fromHex, toHex } from "../../kernel/bytes.ts";
 import { type HashName, hashOf, type SignedData } from "../../runtime/env/cryptography.ts";
 import { derIntegers, type Hashing, keyIdOf, type PublicKey, type SigningKey } from "./keys.ts";
 import { encodeNumber, lengthAt, lengthBytes, malformed, numberAt } from "./packets.ts";

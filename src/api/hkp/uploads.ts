@@ -1,7 +1,7 @@
-import { isLoopbackHost } from "../../core/kernel/host-port.ts";
-import { LruMap } from "../../core/kernel/lru-map.ts";
-import { ProblemError } from "../../core/kernel/problem-error.ts";
 import { problemOf, Unavailable } from "../../db/api.ts";
+import { isLoopbackHost } from "../../kernel/host-port.ts";
+import { LruMap } from "../../kernel/lru-map.ts";
+import { ProblemError } from "../../kernel/problem-error.ts";
 import type { BufferedResponse } from "../../runtime/env/env.ts";
 import type { GatewayParts } from "../gateway/gateway.ts";
 import { textAnswer } from "../listener/gateway-port.ts";

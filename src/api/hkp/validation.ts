@@ -1,6 +1,6 @@
-import { InputError } from "../../core/kernel/assert.ts";
-import { bigEndian } from "../../core/kernel/binary-cursor.ts";
-import { concatBytes, EMPTY_BYTES } from "../../core/kernel/bytes.ts";
+import { InputError } from "../../kernel/assert.ts";
+import { bigEndian } from "../../kernel/binary-cursor.ts";
+import { concatBytes, EMPTY_BYTES } from "../../kernel/bytes.ts";
 import type { Cryptography } from "../../runtime/env/cryptography.ts";
 import {
   addTo,

@@ -1,5 +1,5 @@
-import { InputError, present } from "../../core/kernel/assert.ts";
-import { ProblemError } from "../../core/kernel/problem-error.ts";
+import { InputError, present } from "../../kernel/assert.ts";
+import { ProblemError } from "../../kernel/problem-error.ts";
 import { BODIES, CALLS, METRICS } from "../../runtime/config/aliases.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../listener/request.ts";
 import { type Method, nameOf, type Route } from "./handler/route.ts";

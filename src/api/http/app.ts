@@ -1,7 +1,7 @@
 import { OpenAPIHono } from "@hono/zod-openapi";
-import { present } from "../../core/kernel/assert.ts";
-import { ProblemError } from "../../core/kernel/problem-error.ts";
-import type { Spans } from "../../core/kernel/span.ts";
+import { present } from "../../kernel/assert.ts";
+import { ProblemError } from "../../kernel/problem-error.ts";
+import type { Spans } from "../../kernel/span.ts";
 import type { ReadRequest } from "../../replica/api.ts";
 import type { Config } from "../../runtime/config/types.ts";
 import type {

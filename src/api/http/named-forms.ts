@@ -1,4 +1,4 @@
-import { present } from "../../core/kernel/assert.ts";
+import { present } from "../../kernel/assert.ts";
 
 // Gives the forms of a union their own names in /openapi.json, so that a generator makes a class for each. This works on the finished
 // document, because the schemas that check requests are built at each start of a node, and one of them may cover several forms.

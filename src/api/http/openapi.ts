@@ -1,6 +1,6 @@
 import { OpenAPIHono, z } from "@hono/zod-openapi";
-import { isJsonType, SIBLINGS_TYPE } from "../../core/kernel/content-types.ts";
 import { JSON_TYPE, PROBLEM_TYPE } from "../../db/api.ts";
+import { isJsonType, SIBLINGS_TYPE } from "../../kernel/content-types.ts";
 import { CALLS } from "../../runtime/config/aliases.ts";
 import { corrected } from "./generated-schemas.ts";
 import type { Api } from "./handler/api.ts";

@@ -1,6 +1,6 @@
 import { z } from "@hono/zod-openapi";
-import { SIBLINGS_TYPE } from "../../core/kernel/content-types.ts";
 import { MAX_TOKEN_CHARS } from "../../db/api.ts";
+import { SIBLINGS_TYPE } from "../../kernel/content-types.ts";
 import { HOLD_TYPE, KEPT_TYPE } from "../../replica/escrow/hold.ts";
 import type { HttpRequest } from "../listener/request.ts";
 import { OFFER_TYPE, takeOffer } from "./cluster/backfill.ts";

@@ -1,4 +1,4 @@
-import { ProblemError } from "../../core/kernel/problem-error.ts";
+import { ProblemError } from "../../kernel/problem-error.ts";
 
 /** The error for a path without a route. Released clients recognize it by the beginning of its detail. */
 export function unknownRoute(): ProblemError {

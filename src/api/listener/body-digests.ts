@@ -1,6 +1,6 @@
-import { InputError } from "../../core/kernel/assert.ts";
-import { toBase64 } from "../../core/kernel/bytes.ts";
-import { ProblemError } from "../../core/kernel/problem-error.ts";
+import { InputError } from "../../kernel/assert.ts";
+import { toBase64 } from "../../kernel/bytes.ts";
+import { ProblemError } from "../../kernel/problem-error.ts";
 import type { Cryptography, Hasher, HashName } from "../../runtime/env/cryptography.ts";
 import type { HeaderView } from "../../runtime/env/env.ts";
 

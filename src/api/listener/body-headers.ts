@@ -1,5 +1,5 @@
-import { InputError } from "../../core/kernel/assert.ts";
-import { ProblemError } from "../../core/kernel/problem-error.ts";
+import { InputError } from "../../kernel/assert.ts";
+import { ProblemError } from "../../kernel/problem-error.ts";
 import type { Cryptography } from "../../runtime/env/cryptography.ts";
 import { checkEncoding, hasContent, mediaType } from "./body.ts";
 import { badDigest, DIGEST_HEADERS, type Digest, DigestVerifier, digestsIn } from "./body-digests.ts";

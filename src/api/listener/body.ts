@@ -1,9 +1,9 @@
-import { InputError } from "../../core/kernel/assert.ts";
-import { concatBytes, EMPTY_BYTES } from "../../core/kernel/bytes.ts";
-import { ProblemError } from "../../core/kernel/problem-error.ts";
 import { parseToStore } from "../../db/values/json.ts";
 import { JsonScanner, type ListLimit, weighJson } from "../../db/values/json-scanner.ts";
 import { weighCopy } from "../../db/values/op-weights.ts";
+import { InputError } from "../../kernel/assert.ts";
+import { concatBytes, EMPTY_BYTES } from "../../kernel/bytes.ts";
+import { ProblemError } from "../../kernel/problem-error.ts";
 import { DigestMismatch } from "./body-digests.ts";
 import type { HttpRequest } from "./request.ts";
 

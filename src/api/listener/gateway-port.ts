@@ -1,5 +1,5 @@
-import { fromUtf8 } from "../../core/kernel/bytes.ts";
 import type { Problem } from "../../db/api.ts";
+import { fromUtf8 } from "../../kernel/bytes.ts";
 import type { Config } from "../../runtime/config/types.ts";
 import {
   type Address,

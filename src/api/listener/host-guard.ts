@@ -1,6 +1,6 @@
-import { InputError } from "../../core/kernel/assert.ts";
-import { isLoopbackHost } from "../../core/kernel/host-port.ts";
-import { ProblemError } from "../../core/kernel/problem-error.ts";
+import { InputError } from "../../kernel/assert.ts";
+import { isLoopbackHost } from "../../kernel/host-port.ts";
+import { ProblemError } from "../../kernel/problem-error.ts";
 import type { Config } from "../../runtime/config/types.ts";
 import { mediaType } from "./body.ts";
 import type { Origins } from "./cors.ts";

@@ -1,5 +1,5 @@
-import { InputError } from "../../core/kernel/assert.ts";
 import { parseTags, whyTooWeak } from "../../db/api.ts";
+import { InputError } from "../../kernel/assert.ts";
 import type { BufferedResponse } from "../../runtime/env/env.ts";
 import type { HttpRequest } from "./request.ts";
 import { type HeaderMap, toResponse } from "./responses.ts";

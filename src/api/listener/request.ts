@@ -1,7 +1,7 @@
-import { InputError } from "../../core/kernel/assert.ts";
-import { fromUtf8, ownText } from "../../core/kernel/bytes.ts";
-import type { Span } from "../../core/kernel/span.ts";
 import type { RequestBudget } from "../../db/api.ts";
+import { InputError } from "../../kernel/assert.ts";
+import { fromUtf8, ownText } from "../../kernel/bytes.ts";
+import type { Span } from "../../kernel/span.ts";
 import type { BufferedRequest, HeaderView } from "../../runtime/env/env.ts";
 import { type Principal, UNAUTHENTICATED } from "../../security/auth/principal.ts";
 import { type ClientOrigin, UNKNOWN_ORIGIN } from "./proxies.ts";

@@ -1,4 +1,4 @@
-import { InputError } from "../../core/kernel/assert.ts";
+import { InputError } from "../../kernel/assert.ts";
 import type { HttpRequest } from "./request.ts";
 
 // Conditional writes (RFC 9110, 13). Only a handler can check a condition atomically with its write. Each port refuses the

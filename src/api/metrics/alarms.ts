@@ -1,4 +1,4 @@
-import { levelWith } from "../../core/kernel/features.ts";
+import { levelWith } from "../../kernel/features.ts";
 
 // Prometheus alerting rules as data, each with the reason for its threshold.
 

@@ -1,4 +1,4 @@
-import { quantileOf, SECONDS } from "../../core/kernel/histogram.ts";
+import { quantileOf, SECONDS } from "../../kernel/histogram.ts";
 import type { Load, ReplicaApi, ReplicaStatus } from "../../replica/api.ts";
 import type { Clock } from "../../runtime/env/env.ts";
 import type { RequestStats } from "./request-stats.ts";

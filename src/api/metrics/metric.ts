@@ -1,4 +1,4 @@
-import type { Histogram } from "../../core/kernel/histogram.ts";
+import type { Histogram } from "../../kernel/histogram.ts";
 
 export type Labels = Readonly<Record<string, string>>;
 

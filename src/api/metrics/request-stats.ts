@@ -1,4 +1,4 @@
-import { Histogram, SECONDS } from "../../core/kernel/histogram.ts";
+import { Histogram, SECONDS } from "../../kernel/histogram.ts";
 import type { Sample } from "./metric.ts";
 
 interface Series {

@@ -1,5 +1,5 @@
 import { BufferReader } from "pg-protocol/dist/buffer-reader";
-import { InputError } from "../../core/kernel/assert.ts";
+import { InputError } from "../../kernel/assert.ts";
 
 /** The longest first message: user, database and settings. */
 const START_BYTES_MAX = 10_000;

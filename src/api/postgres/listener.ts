@@ -1,6 +1,6 @@
-import { InputError } from "../../core/kernel/assert.ts";
-import { sizesOf } from "../../core/kernel/memory-sizes.ts";
 import type { QueriesApi } from "../../db/api.ts";
+import { InputError } from "../../kernel/assert.ts";
+import { sizesOf } from "../../kernel/memory-sizes.ts";
 import { type Address, type Env, formatAddress, type Stream } from "../../runtime/env/env.ts";
 import type { OpenPorts } from "../metrics/open-ports.ts";
 import type { Authenticator } from "./connection.ts";

@@ -1,5 +1,5 @@
-import { InputError } from "../../core/kernel/assert.ts";
 import type { SqlValue } from "../../db/api.ts";
+import { InputError } from "../../kernel/assert.ts";
 
 // Limits what sessions keep between messages: prepared statements, portals with their parameters and rows, and savepoints.
 

@@ -1,6 +1,6 @@
-import { InputError } from "../../core/kernel/assert.ts";
-import { ownText } from "../../core/kernel/bytes.ts";
 import type { QueryResult } from "../../db/api.ts";
+import { InputError } from "../../kernel/assert.ts";
+import { ownText } from "../../kernel/bytes.ts";
 import type { Status } from "./backend-messages.ts";
 import { refused } from "./dialect/terms.ts";
 import type { Token } from "./dialect/tokens.ts";

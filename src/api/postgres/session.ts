@@ -1,6 +1,6 @@
 import type { BufferReader } from "pg-protocol/dist/buffer-reader";
-import { InputError } from "../../core/kernel/assert.ts";
 import { INTERNAL, problemOf, type QueriesApi, type QueryResult, type Reads, type SqlValue } from "../../db/api.ts";
+import { InputError } from "../../kernel/assert.ts";
 import {
   BOUND,
   CLOSED,

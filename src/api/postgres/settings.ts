@@ -1,4 +1,4 @@
-import { InputError } from "../../core/kernel/assert.ts";
+import { InputError } from "../../kernel/assert.ts";
 
 /** The settings that clients get when they connect. */
 export const SETTINGS: Readonly<Record<string, string>> = {

@@ -1,6 +1,6 @@
-import { InputError } from "../../core/kernel/assert.ts";
 import type { AgreedTable } from "../../core/metadata/tables.ts";
 import { type QueriesApi, type QueryResult, type Reads, type SqlValue, sees } from "../../db/api.ts";
+import { InputError } from "../../kernel/assert.ts";
 import type { Field } from "./backend-messages.ts";
 import { castErrorIn } from "./dialect/casts.ts";
 import type { Token } from "./dialect/tokens.ts";

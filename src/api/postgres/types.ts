@@ -1,5 +1,5 @@
-import { InputError } from "../../core/kernel/assert.ts";
 import { integerOf, type SqlValue } from "../../db/api.ts";
+import { InputError } from "../../kernel/assert.ts";
 import { KINDS, RANGES, USUAL } from "./dialect/cast-types.ts";
 import { itemsOf } from "./dialect/operators.ts";
 import { booleanFrom, isNumeral } from "./dialect/terms.ts";

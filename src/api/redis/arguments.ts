@@ -1,4 +1,4 @@
-import { integerIn, isInt64 } from "../../core/kernel/redis-fields.ts";
+import { integerIn, isInt64 } from "../../kernel/redis-fields.ts";
 import { ReplyError, textOf } from "./replies.ts";
 
 // Parses the arguments of commands. The errors have the texts of Redis, because some clients look at them.

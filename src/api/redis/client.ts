@@ -1,5 +1,5 @@
-import { ProblemError } from "../../core/kernel/problem-error.ts";
 import { type Context, checkKey } from "../../db/api.ts";
+import { ProblemError } from "../../kernel/problem-error.ts";
 import type { Connection } from "../../runtime/env/env.ts";
 import { type Principal, UNAUTHENTICATED } from "../../security/auth/principal.ts";
 import type { GatewayParts } from "../gateway/gateway.ts";

@@ -1,4 +1,3 @@
-import { present } from "../../core/kernel/assert.ts";
 import {
   applyUpdates,
   type Context,
@@ -9,6 +8,7 @@ import {
   Unavailable,
   type Update,
 } from "../../db/api.ts";
+import { present } from "../../kernel/assert.ts";
 import { fail } from "./arguments.ts";
 import type { Step } from "./key-commands/step.ts";
 import { KEY_COMMANDS, stepOf } from "./key-commands/table.ts";

@@ -1,5 +1,5 @@
-import { LruMap } from "../../core/kernel/lru-map.ts";
 import type { Database } from "../../db/api.ts";
+import { LruMap } from "../../kernel/lru-map.ts";
 import { sleep } from "../../runtime/async/sleep.ts";
 import { fail, keywordOf, syntaxError } from "./arguments.ts";
 import type { Words } from "./command-reader.ts";

@@ -20,9 +20,9 @@ import {
 } from "../../core/conflicts/projection.ts";
 import { isApartFromHash, isOfNumber } from "../../core/conflicts/redis-numbers.ts";
 import { firstExpiry } from "../../core/conflicts/shown-expiry.ts";
-import { isJsonType } from "../../core/kernel/content-types.ts";
-import { BINARY_TYPE, COUNT_FIELD, integerIn, TEXT_TYPE, VALUE_FIELD } from "../../core/kernel/redis-fields.ts";
 import { forReaders, type RecordState, shownView, toJson } from "../../db/api.ts";
+import { isJsonType } from "../../kernel/content-types.ts";
+import { BINARY_TYPE, COUNT_FIELD, integerIn, TEXT_TYPE, VALUE_FIELD } from "../../kernel/redis-fields.ts";
 import { binaryOf, binaryOfText, bytesOf, ReplyError, textOf } from "./replies.ts";
 
 // How Redis' values are stored as records. A string is a register, a hash is a map, and a set is a set, as `starling import` writes them.

@@ -1,5 +1,5 @@
-import { utf8 } from "../../core/kernel/bytes.ts";
-import { sizesOf } from "../../core/kernel/memory-sizes.ts";
+import { utf8 } from "../../kernel/bytes.ts";
+import { sizesOf } from "../../kernel/memory-sizes.ts";
 import { type Address, formatAddress, type Stream } from "../../runtime/env/env.ts";
 import type { Closer } from "../../storage/close-all.ts";
 import type { GatewayParts } from "../gateway/gateway.ts";

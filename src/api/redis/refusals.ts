@@ -1,5 +1,5 @@
-import { InputError } from "../../core/kernel/assert.ts";
 import { INTERNAL, problemOf } from "../../db/api.ts";
+import { InputError } from "../../kernel/assert.ts";
 import type { Env } from "../../runtime/env/env.ts";
 import type { Words } from "./command-reader.ts";
 import { binaryOfText, type ErrorReply, ReplyError } from "./replies.ts";

@@ -1,5 +1,5 @@
-import { requireFeature } from "../../core/kernel/features.ts";
 import { type Context, LEVEL_MS, mustBeTogether, problemOf, type Router } from "../../db/api.ts";
+import { requireFeature } from "../../kernel/features.ts";
 import { sleep } from "../../runtime/async/sleep.ts";
 import { type Call, type Outcome, type ProgramRequest, placesOf, type ShardCalls } from "./plans.ts";
 import { errorReply } from "./refusals.ts";

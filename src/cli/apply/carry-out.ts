@@ -1,6 +1,6 @@
 import type { ResponseOf } from "../../api/http/response-types.ts";
-import { hasFeature } from "../../core/kernel/features.ts";
 import { type ControlState, placeOfPolicy } from "../../core/metadata/state.ts";
+import { hasFeature } from "../../kernel/features.ts";
 import type { Context } from "../framework/context.ts";
 import { exactText } from "../framework/exact-json.ts";
 import { CliError, EXIT } from "../framework/exit.ts";

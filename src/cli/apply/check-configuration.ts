@@ -2,8 +2,6 @@ import { z } from "zod";
 import { BUCKET_TYPES } from "../../../crdt/type-names.ts";
 import { grantOf } from "../../client/app/grants.ts";
 import { POLICY_NAMES } from "../../core/conflicts/policy-names.ts";
-import { InputError } from "../../core/kernel/assert.ts";
-import { COUNTING_LEVELS, levelName, levelOf, PLAIN_LEVELS } from "../../core/kernel/consistency-levels.ts";
 import { homeName, homeSettingsSchema } from "../../core/metadata/homes.ts";
 import { issuerSchema, SKEW_MS_USUAL } from "../../core/metadata/issuers.ts";
 import {
@@ -17,6 +15,8 @@ import {
   policySchema,
 } from "../../core/metadata/schemas.ts";
 import { declarationOf, tableName, tableRequestSchema } from "../../core/metadata/tables.ts";
+import { InputError } from "../../kernel/assert.ts";
+import { COUNTING_LEVELS, levelName, levelOf, PLAIN_LEVELS } from "../../kernel/consistency-levels.ts";
 import { parseDurationMs, parseSizeBytes } from "../../runtime/config/units.ts";
 import { BUILT_IN } from "../../security/auth/built-in-roles.ts";
 import { CliError } from "../framework/exit.ts";

@@ -1,7 +1,7 @@
 import type { Configuration } from "../../client/app/configuration.ts";
-import { compareText } from "../../core/kernel/bytes.ts";
 import { SKEW_MS_USUAL } from "../../core/metadata/issuers.ts";
 import { requestOf } from "../../core/metadata/tables.ts";
+import { compareText } from "../../kernel/bytes.ts";
 import { formatDuration, formatSize } from "../../runtime/config/units.ts";
 import { grantText } from "../../security/auth/grant-text.ts";
 import { type Item, type Kind, pathOf, type Values } from "./items.ts";

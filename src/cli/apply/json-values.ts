@@ -1,5 +1,5 @@
 import { isSafeNumber } from "lossless-json";
-import { compareText } from "../../core/kernel/bytes.ts";
+import { compareText } from "../../kernel/bytes.ts";
 import { digitsOf } from "../framework/exact-json.ts";
 import { ConfigurationError, type Path } from "./mistakes.ts";
 

@@ -1,6 +1,6 @@
-import { levelOf } from "../../core/kernel/consistency-levels.ts";
-import { ProblemError } from "../../core/kernel/problem-error.ts";
 import { ownersOf } from "../../core/metadata/state.ts";
+import { levelOf } from "../../kernel/consistency-levels.ts";
+import { ProblemError } from "../../kernel/problem-error.ts";
 import { isMet, type Placed } from "../../replica/types/write-levels.ts";
 import { whyIssuerChangeIsRefused } from "../../security/auth/issuer-changes.ts";
 import type { Principal, Verb } from "../../security/auth/principal.ts";

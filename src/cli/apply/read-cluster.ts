@@ -1,12 +1,12 @@
 import type { ResponseOf } from "../../api/http/response-types.ts";
-import { compareText } from "../../core/kernel/bytes.ts";
-import { hasFeature } from "../../core/kernel/features.ts";
 import type { Drop } from "../../core/metadata/drops.ts";
 import type { Home } from "../../core/metadata/homes.ts";
 import { keysPlaceOf } from "../../core/metadata/issuers.ts";
 import type { RecordSchema } from "../../core/metadata/record-schemas.ts";
 import type { Bucket } from "../../core/metadata/schemas.ts";
 import { type ControlState, sorted } from "../../core/metadata/state.ts";
+import { compareText } from "../../kernel/bytes.ts";
+import { hasFeature } from "../../kernel/features.ts";
 import { BUILT_IN } from "../../security/auth/built-in-roles.ts";
 import { Principal } from "../../security/auth/principal.ts";
 import { TRIAL_GRANTS, TRIAL_ISSUER, TRIAL_ROLE } from "../demo/dev-issuer.ts";

@@ -1,12 +1,12 @@
 import { initialPlacement } from "../../cluster/placement/balancer/initial-placement.ts";
-import { InputError } from "../../core/kernel/assert.ts";
-import { requireFeature } from "../../core/kernel/features.ts";
 import { apply } from "../../core/metadata/apply.ts";
 import { type Command, levelNeeded } from "../../core/metadata/commands.ts";
 import type { HomeSettings } from "../../core/metadata/homes.ts";
 import { newlyShared } from "../../core/metadata/issuer-overlap.ts";
 import { limited } from "../../core/metadata/schemas.ts";
 import type { ControlState } from "../../core/metadata/state.ts";
+import { InputError } from "../../kernel/assert.ts";
+import { requireFeature } from "../../kernel/features.ts";
 import { BUILT_IN } from "../../security/auth/built-in-roles.ts";
 import { exactText } from "../framework/exact-json.ts";
 import { type ItemOf, pathOf } from "./items.ts";

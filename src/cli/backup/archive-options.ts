@@ -2,7 +2,7 @@ import { createHash, randomBytes } from "node:crypto";
 import { existsSync } from "node:fs";
 import { type Command, Option } from "commander";
 import type { Archive, ClusterBackups } from "../../cluster/backup/archive/archive.ts";
-import { InputError } from "../../core/kernel/assert.ts";
+import { InputError } from "../../kernel/assert.ts";
 import { resolveSettings } from "../../runtime/config/resolve.ts";
 import type { Values } from "../../runtime/config/settings.ts";
 import { type Target, TargetError } from "../../runtime/env/backup-target.ts";

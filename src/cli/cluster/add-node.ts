@@ -1,7 +1,7 @@
 import { lookup } from "node:dns/promises";
 import { setTimeout as sleep } from "node:timers/promises";
 import { type JoinOffer, OFFER_PATH, type OfferTerms, termsSchema } from "../../cluster/bootstrap/messages.ts";
-import { isLoopbackHost } from "../../core/kernel/host-port.ts";
+import { isLoopbackHost } from "../../kernel/host-port.ts";
 import { type Address, formatAddress } from "../../runtime/env/env.ts";
 import type { Context } from "../framework/context.ts";
 import { CliError, EXIT } from "../framework/exit.ts";

@@ -1,6 +1,6 @@
 import { Command } from "commander";
 import type { Lacking, ResponseOf } from "../../api/http/response-types.ts";
-import { AMPLE_MEMORY_BYTES } from "../../core/kernel/memory-sizes.ts";
+import { AMPLE_MEMORY_BYTES } from "../../kernel/memory-sizes.ts";
 import { contextOf, withExamples } from "../framework/context.ts";
 import { CliError, EXIT } from "../framework/exit.ts";
 import { type NodeView, roleText } from "../framework/node-discovery.ts";

@@ -1,6 +1,6 @@
 import { Command } from "commander";
-import { NAME } from "../../core/kernel/ids.ts";
 import { REPLICAS_USUAL } from "../../core/metadata/removal-checks.ts";
+import { NAME } from "../../kernel/ids.ts";
 import { parseDurationMs } from "../../runtime/config/units.ts";
 import { type Context, contextOf, DEFAULT_NODE, withExamples } from "../framework/context.ts";
 import { CliError, EXIT } from "../framework/exit.ts";

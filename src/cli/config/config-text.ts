@@ -1,6 +1,6 @@
 import { Command, Option } from "commander";
 import type { ResponseOf } from "../../api/http/response-types.ts";
-import { withoutBom } from "../../core/kernel/text-encoding.ts";
+import { withoutBom } from "../../kernel/text-encoding.ts";
 import { contextOf, withExamples } from "../framework/context.ts";
 import { CliError, EXIT } from "../framework/exit.ts";
 import type { NodeClient } from "../framework/http-client.ts";

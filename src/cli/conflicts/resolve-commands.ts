@@ -1,6 +1,6 @@
 import { Command } from "commander";
 import type { ResponseOf } from "../../api/http/response-types.ts";
-import { isJsonType, isTextType } from "../../core/kernel/content-types.ts";
+import { isJsonType, isTextType } from "../../kernel/content-types.ts";
 import { contextOf, withExamples } from "../framework/context.ts";
 import { parseExact, sendable } from "../framework/exact-json.ts";
 import { refuseTogether } from "../framework/exclusive-options.ts";

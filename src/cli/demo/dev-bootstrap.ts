@@ -1,7 +1,7 @@
 import { mkdirSync } from "node:fs";
 import { firstState, writeRaftLog, writeStateCache } from "../../cluster/control-plane/offline-bootstrap.ts";
-import { present } from "../../core/kernel/assert.ts";
-import { fromHex } from "../../core/kernel/bytes.ts";
+import { present } from "../../kernel/assert.ts";
+import { fromHex } from "../../kernel/bytes.ts";
 import { LAYOUT } from "../../replica/replica.ts";
 import { makeRealEnv } from "../../runtime/env/real/env.ts";
 import { makeLog } from "../../runtime/logging/log.ts";

@@ -1,4 +1,4 @@
-import { AMPLE_MEMORY_BYTES, MEMORY_BYTES_MIN } from "../../core/kernel/memory-sizes.ts";
+import { AMPLE_MEMORY_BYTES, MEMORY_BYTES_MIN } from "../../kernel/memory-sizes.ts";
 import { memoryLimit } from "../../runtime/env/real/memory-limit.ts";
 
 // The nodes of a dev cluster share one machine or container, so none of them may plan with all of its memory.

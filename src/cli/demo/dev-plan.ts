@@ -1,5 +1,5 @@
 import { join } from "node:path";
-import { fromHex, toHex } from "../../core/kernel/bytes.ts";
+import { fromHex, toHex } from "../../kernel/bytes.ts";
 import { CliError, EXIT } from "../framework/exit.ts";
 import { makeOwnCluster, readIfThere, writeSecretFile } from "../node/cluster-file.ts";
 import { devSites, parseRegionCount } from "./dev-regions.ts";

@@ -1,6 +1,6 @@
 import { createHash, createPrivateKey, createPublicKey, type KeyObject, sign } from "node:crypto";
 import { createServer, type IncomingMessage } from "node:http";
-import { isLoopbackHost } from "../../core/kernel/host-port.ts";
+import { isLoopbackHost } from "../../kernel/host-port.ts";
 
 /** The audience of the tokens. */
 export const TRIAL_AUDIENCE = "starling";

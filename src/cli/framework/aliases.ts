@@ -1,5 +1,5 @@
 import type { Command } from "commander";
-import { present } from "../../core/kernel/assert.ts";
+import { present } from "../../kernel/assert.ts";
 import { ARGUMENTS, COMMANDS } from "../../runtime/config/aliases.ts";
 import { healthCommand } from "../cluster/cluster-commands.ts";
 import { membersCommand } from "../cluster/member-commands.ts";

@@ -1,6 +1,6 @@
-import { InputError } from "../../core/kernel/assert.ts";
-import type { Precision } from "../../core/kernel/parse-time.ts";
-import { parseTimeMs } from "../../core/kernel/parse-time.ts";
+import { InputError } from "../../kernel/assert.ts";
+import type { Precision } from "../../kernel/parse-time.ts";
+import { parseTimeMs } from "../../kernel/parse-time.ts";
 import { parseDurationMs } from "../../runtime/config/units.ts";
 import type { Output } from "../output/output.ts";
 import { CliError, EXIT } from "./exit.ts";

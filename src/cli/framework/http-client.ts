@@ -1,6 +1,6 @@
 import type { ResponseAt } from "../../api/http/response-types.ts";
-import { InputError } from "../../core/kernel/assert.ts";
-import { toBase64Url, utf8 } from "../../core/kernel/bytes.ts";
+import { InputError } from "../../kernel/assert.ts";
+import { toBase64Url, utf8 } from "../../kernel/bytes.ts";
 import { whyNotNow } from "../node/clock-check.ts";
 import { exactText, parseExact } from "./exact-json.ts";
 import { CliError, EXIT, ResponseError } from "./exit.ts";

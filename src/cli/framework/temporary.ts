@@ -3,8 +3,8 @@ import { appendFileSync, existsSync, mkdtempSync, rmSync } from "node:fs";
 import { open } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { present } from "../../core/kernel/assert.ts";
-import { EMPTY_BYTES, fromUtf8, utf8 } from "../../core/kernel/bytes.ts";
+import { present } from "../../kernel/assert.ts";
+import { EMPTY_BYTES, fromUtf8, utf8 } from "../../kernel/bytes.ts";
 import { makeAead } from "../../runtime/env/real/aead.ts";
 import { withCleanup } from "./signals.ts";
 

@@ -1,8 +1,8 @@
 import { readFileSync } from "node:fs";
-import { InputError } from "../../core/kernel/assert.ts";
-import { fromUtf8, utf8 } from "../../core/kernel/bytes.ts";
-import { isJsonType, isTextType } from "../../core/kernel/content-types.ts";
-import { encodingOf, textOf, withoutBom } from "../../core/kernel/text-encoding.ts";
+import { InputError } from "../../kernel/assert.ts";
+import { fromUtf8, utf8 } from "../../kernel/bytes.ts";
+import { isJsonType, isTextType } from "../../kernel/content-types.ts";
+import { encodingOf, textOf, withoutBom } from "../../kernel/text-encoding.ts";
 import { CliError, EXIT } from "./exit.ts";
 
 // Reads the files that commands are given, and handles their encodings and byte order marks.

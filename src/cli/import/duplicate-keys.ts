@@ -1,4 +1,4 @@
-import { fnv1a } from "../../core/kernel/hashing.ts";
+import { fnv1a } from "../../kernel/hashing.ts";
 import { formatCount } from "../output/format.ts";
 import { preview } from "../output/output.ts";
 

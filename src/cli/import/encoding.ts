@@ -1,5 +1,5 @@
 import { isUtf8 } from "node:buffer";
-import { TextTranscoder } from "../../core/kernel/text-encoding.ts";
+import { TextTranscoder } from "../../kernel/text-encoding.ts";
 import { CliError, EXIT } from "../framework/exit.ts";
 import { preview } from "../output/output.ts";
 

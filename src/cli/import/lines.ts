@@ -1,4 +1,4 @@
-import { TextTranscoder } from "../../core/kernel/text-encoding.ts";
+import { TextTranscoder } from "../../kernel/text-encoding.ts";
 import { CliError, EXIT } from "../framework/exit.ts";
 import { textOfLines } from "./encoding.ts";
 

@@ -1,4 +1,4 @@
-import { fnv1a } from "../../core/kernel/hashing.ts";
+import { fnv1a } from "../../kernel/hashing.ts";
 import { CliError, EXIT } from "../framework/exit.ts";
 import { formatCount } from "../output/format.ts";
 import type { LineBlock } from "./lines.ts";

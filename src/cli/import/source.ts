@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { extname, join } from "node:path";
 import { pipeline, Readable } from "node:stream";
 import { createGunzip } from "node:zlib";
-import { encodingOf } from "../../core/kernel/text-encoding.ts";
+import { encodingOf } from "../../kernel/text-encoding.ts";
 import { canRemoveOpenFiles } from "../../platform.ts";
 import { CliError, EXIT } from "../framework/exit.ts";
 

@@ -1,7 +1,7 @@
 import { randomBytes, randomUUID } from "node:crypto";
 import { closeSync, existsSync, fsyncSync, mkdirSync, openSync, readFileSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
-import { equalBytes, fromHex, toHex } from "../../core/kernel/bytes.ts";
+import { equalBytes, fromHex, toHex } from "../../kernel/bytes.ts";
 import { renamePathSync, syncDirectorySync } from "../../platform.ts";
 import type { OwnCluster } from "../../runtime/config/config.ts";
 import { SETTINGS } from "../../runtime/config/settings.ts";

@@ -1,8 +1,8 @@
 import { randomBytes } from "node:crypto";
 import { existsSync, rmSync } from "node:fs";
 import { join } from "node:path";
-import { InputError } from "../../core/kernel/assert.ts";
-import { toBase64 } from "../../core/kernel/bytes.ts";
+import { InputError } from "../../kernel/assert.ts";
+import { toBase64 } from "../../kernel/bytes.ts";
 import type { SettingName, Values } from "../../runtime/config/settings.ts";
 import type { Config } from "../../runtime/config/types.ts";
 import type { Keychain, StoredCredentials } from "../../security/pki/keychain.ts";

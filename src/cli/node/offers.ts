@@ -1,6 +1,6 @@
 import type { JoinOffer } from "../../cluster/bootstrap/messages.ts";
 import type { Wait } from "../../cluster/bootstrap/wait.ts";
-import { ProblemError } from "../../core/kernel/problem-error.ts";
+import { ProblemError } from "../../kernel/problem-error.ts";
 import { isOpenToAll, type OwnCluster } from "../../runtime/config/config.ts";
 import type { Values } from "../../runtime/config/settings.ts";
 import { address } from "../../runtime/config/value-parsers.ts";

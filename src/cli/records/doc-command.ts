@@ -1,7 +1,7 @@
 import { Command } from "commander";
 import { structuredPatch } from "diff";
 import type { ResponseOf } from "../../api/http/response-types.ts";
-import { toBase64Url, utf8 } from "../../core/kernel/bytes.ts";
+import { toBase64Url, utf8 } from "../../kernel/bytes.ts";
 import { eventsOf } from "../config/config-get.ts";
 import { parseAndEchoTime, positive } from "../framework/arguments.ts";
 import { type Context, contextOf, withExamples } from "../framework/context.ts";

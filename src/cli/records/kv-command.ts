@@ -1,6 +1,6 @@
 import { Command } from "commander";
 import type { BodyOf, ResponseOf } from "../../api/http/response-types.ts";
-import { isJsonType, isTextType } from "../../core/kernel/content-types.ts";
+import { isJsonType, isTextType } from "../../kernel/content-types.ts";
 import { positive } from "../framework/arguments.ts";
 import { type Context, contextOf, withExamples } from "../framework/context.ts";
 import { exactText } from "../framework/exact-json.ts";

@@ -1,7 +1,7 @@
 import { createHash, randomBytes } from "node:crypto";
 import { holderOf, type ObjectRecord, type SendRequest } from "../../cluster/backup/restore/objects.ts";
-import { InputError } from "../../core/kernel/assert.ts";
 import { Chunker, type ChunkerEnv } from "../../db/objects/chunker.ts";
+import { InputError } from "../../kernel/assert.ts";
 import { mapConcurrently } from "../../runtime/async/map-concurrently.ts";
 import { type Body, OWN_KEYS } from "../../storage/blobs/manifest.ts";
 import { CliError, EXIT } from "../framework/exit.ts";

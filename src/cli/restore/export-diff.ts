@@ -1,4 +1,4 @@
-import { compareBytes, utf8 } from "../../core/kernel/bytes.ts";
+import { compareBytes, utf8 } from "../../kernel/bytes.ts";
 import { exactText, parseExact } from "../framework/exact-json.ts";
 import { preview } from "../output/output.ts";
 

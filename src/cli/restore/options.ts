@@ -2,7 +2,7 @@ import { nodesSinceText } from "../../cluster/backup/archive/coverage.ts";
 import type { ShardPlan } from "../../cluster/backup/restore/bucket-locations.ts";
 import type { ObjectRecord, SendRequest } from "../../cluster/backup/restore/objects.ts";
 import type { BackupRestorer } from "../../cluster/backup/restore/restorer.ts";
-import { InputError } from "../../core/kernel/assert.ts";
+import { InputError } from "../../kernel/assert.ts";
 import type { Values } from "../../runtime/config/settings.ts";
 import { momentMsOf } from "../framework/arguments.ts";
 import { CliError, EXIT } from "../framework/exit.ts";

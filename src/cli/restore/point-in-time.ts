@@ -2,8 +2,8 @@ import { rmSync } from "node:fs";
 import { join } from "node:path";
 import type { ShardPlan } from "../../cluster/backup/restore/bucket-locations.ts";
 import type { BackupRestorer, Past, Scope } from "../../cluster/backup/restore/restorer.ts";
-import { present } from "../../core/kernel/assert.ts";
-import { compareBytes, utf8 } from "../../core/kernel/bytes.ts";
+import { present } from "../../kernel/assert.ts";
+import { compareBytes, utf8 } from "../../kernel/bytes.ts";
 import { EncryptedLines } from "../framework/temporary.ts";
 
 /** Rebuilds the records of a bucket at a point in time. Shards are rebuilt one by one, and each leaves only a file with its records.

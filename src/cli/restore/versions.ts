@@ -1,5 +1,5 @@
 import { createHash } from "node:crypto";
-import { compareText } from "../../core/kernel/bytes.ts";
+import { compareText } from "../../kernel/bytes.ts";
 import { annotatedBy, annotationField, MANIFEST_TYPE } from "../../storage/blobs/manifest.ts";
 import type { ExportLine } from "./export-diff.ts";
 

@@ -1,6 +1,6 @@
 import type { ResponseOf } from "../../api/http/response-types.ts";
 import type { Scope } from "../../cluster/backup/restore/restorer.ts";
-import { present } from "../../core/kernel/assert.ts";
+import { present } from "../../kernel/assert.ts";
 import { CliError, EXIT } from "../framework/exit.ts";
 import type { NodeClient } from "../framework/http-client.ts";
 import type { EncryptedLines } from "../framework/temporary.ts";

@@ -1,4 +1,4 @@
-import { toHex } from "../../core/kernel/bytes.ts";
+import { toHex } from "../../kernel/bytes.ts";
 import { Backoff } from "../../runtime/async/backoff.ts";
 import { type Address, type Env, formatAddress } from "../../runtime/env/env.ts";
 import { decide, type Situation } from "./decision.ts";

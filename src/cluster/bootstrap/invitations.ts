@@ -1,6 +1,6 @@
-import type { Aead } from "../../core/kernel/aead.ts";
-import { InputError } from "../../core/kernel/assert.ts";
-import type { Sha256 } from "../../core/kernel/hashing.ts";
+import type { Aead } from "../../kernel/aead.ts";
+import { InputError } from "../../kernel/assert.ts";
+import type { Sha256 } from "../../kernel/hashing.ts";
 import type { Clock } from "../../runtime/env/env.ts";
 import type { BootstrapRequest, BootstrapResponse } from "./messages.ts";
 import { REQUEST_BYTES_MAX, SharedSecret } from "./shared-secret.ts";

@@ -1,5 +1,5 @@
 import { z } from "zod";
-import { NAME } from "../../core/kernel/ids.ts";
+import { NAME } from "../../kernel/ids.ts";
 
 // The schemas of the bootstrap protocol, by which nodes without a cluster find one.
 

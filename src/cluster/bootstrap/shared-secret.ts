@@ -1,8 +1,8 @@
-import type { Aead } from "../../core/kernel/aead.ts";
-import { InputError } from "../../core/kernel/assert.ts";
-import { fromHex, fromUtf8, toHex, utf8, Writer } from "../../core/kernel/bytes.ts";
-import type { Sha256 } from "../../core/kernel/hashing.ts";
-import { equalMacs, MAC_BYTES, Mac } from "../../core/kernel/mac.ts";
+import type { Aead } from "../../kernel/aead.ts";
+import { InputError } from "../../kernel/assert.ts";
+import { fromHex, fromUtf8, toHex, utf8, Writer } from "../../kernel/bytes.ts";
+import type { Sha256 } from "../../kernel/hashing.ts";
+import { equalMacs, MAC_BYTES, Mac } from "../../kernel/mac.ts";
 import {
   type BootstrapRequest,
   type BootstrapResponse,

@@ -1,8 +1,8 @@
-import { InputError } from "../../core/kernel/assert.ts";
-import { hasFeature } from "../../core/kernel/features.ts";
 import type { Result } from "../../core/metadata/apply.ts";
 import { MAX } from "../../core/metadata/schemas.ts";
 import { type ControlState, sorted } from "../../core/metadata/state.ts";
+import { InputError } from "../../kernel/assert.ts";
+import { hasFeature } from "../../kernel/features.ts";
 import type { Env } from "../../runtime/env/env.ts";
 import { OutcomeUnknown } from "../raft-driver/refusal.ts";
 import type { CommandRequest } from "./api.ts";

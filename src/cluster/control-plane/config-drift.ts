@@ -1,6 +1,6 @@
-import { InputError } from "../../core/kernel/assert.ts";
-import type { Sha256 } from "../../core/kernel/hashing.ts";
 import { type ControlState, nodeIn } from "../../core/metadata/state.ts";
+import { InputError } from "../../kernel/assert.ts";
+import type { Sha256 } from "../../kernel/hashing.ts";
 import type { Config } from "../../runtime/config/types.ts";
 import { RaftRefusal } from "../raft-driver/refusal.ts";
 import { saltProof } from "./init-cluster.ts";

@@ -1,5 +1,3 @@
-import { InputError, present } from "../../core/kernel/assert.ts";
-import { EMPTY_BYTES, toHex } from "../../core/kernel/bytes.ts";
 import type { Result } from "../../core/metadata/apply.ts";
 import { encodeCommand } from "../../core/metadata/codec.ts";
 import { type Command, commandSchema, levelNeeded } from "../../core/metadata/commands.ts";
@@ -9,6 +7,8 @@ import type { Removed } from "../../core/metadata/schemas.ts";
 import { type ControlState, nodeIn } from "../../core/metadata/state.ts";
 import { ControlMachine } from "../../core/metadata/state-machine.ts";
 import type { WatchFeed } from "../../core/metadata/watch-feed.ts";
+import { InputError, present } from "../../kernel/assert.ts";
+import { EMPTY_BYTES, toHex } from "../../kernel/bytes.ts";
 import { PeriodicTask } from "../../runtime/async/periodic-task.ts";
 import type { Env } from "../../runtime/env/env.ts";
 import type { Hello } from "../../runtime/transport/frames.ts";

@@ -1,10 +1,10 @@
-import { present } from "../../core/kernel/assert.ts";
-import { toHex, utf8, Writer } from "../../core/kernel/bytes.ts";
-import { LEVEL_KNOWN } from "../../core/kernel/features.ts";
-import type { Sha256 } from "../../core/kernel/hashing.ts";
 import { encodeCommand } from "../../core/metadata/codec.ts";
 import { COMMAND_LEVEL, type CommandOf } from "../../core/metadata/commands.ts";
 import { ControlMachine } from "../../core/metadata/state-machine.ts";
+import { present } from "../../kernel/assert.ts";
+import { toHex, utf8, Writer } from "../../kernel/bytes.ts";
+import { LEVEL_KNOWN } from "../../kernel/features.ts";
+import type { Sha256 } from "../../kernel/hashing.ts";
 import type { ClusterConfig, Config } from "../../runtime/config/types.ts";
 import { formatAddress } from "../../runtime/env/env.ts";
 import type { PlaneApi } from "./api.ts";

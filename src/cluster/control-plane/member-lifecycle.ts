@@ -1,7 +1,7 @@
-import { InputError } from "../../core/kernel/assert.ts";
 import type { Result } from "../../core/metadata/apply.ts";
 import type { Member } from "../../core/metadata/schemas.ts";
 import type { ControlState } from "../../core/metadata/state.ts";
+import { InputError } from "../../kernel/assert.ts";
 import type { Replica } from "../../replica/replica.ts";
 import type { Env } from "../../runtime/env/env.ts";
 import { OutcomeUnknown } from "../raft-driver/refusal.ts";

@@ -1,11 +1,11 @@
-import { present } from "../../core/kernel/assert.ts";
-import { toHex } from "../../core/kernel/bytes.ts";
 import { UNFOUNDED } from "../../core/metadata/apply.ts";
 import { encodeControl, encodeState } from "../../core/metadata/codec.ts";
 import type { ControlState } from "../../core/metadata/state.ts";
 import { ControlMachine } from "../../core/metadata/state-machine.ts";
 import { encodeStateTransfer } from "../../core/metadata/state-transfer.ts";
 import { soleVoterState } from "../../core/raft/core.ts";
+import { present } from "../../kernel/assert.ts";
+import { toHex } from "../../kernel/bytes.ts";
 import type { ClusterConfig } from "../../runtime/config/types.ts";
 import type { Env } from "../../runtime/env/env.ts";
 import { commitOf } from "../../storage/store.ts";

@@ -1,6 +1,6 @@
-import { present } from "../../core/kernel/assert.ts";
-import { type NodeId, parseNodeId, parseRegion } from "../../core/kernel/ids.ts";
 import { type ControlState, ownersOf } from "../../core/metadata/state.ts";
+import { present } from "../../kernel/assert.ts";
+import { type NodeId, parseNodeId, parseRegion } from "../../kernel/ids.ts";
 import type { Owner } from "../../replica/types/replica-set.ts";
 import type { ClusterConfig } from "../../runtime/config/types.ts";
 import { type Address, parseAddress } from "../../runtime/env/env.ts";

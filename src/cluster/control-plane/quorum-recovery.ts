@@ -1,5 +1,3 @@
-import { InputError, present } from "../../core/kernel/assert.ts";
-import { toHex } from "../../core/kernel/bytes.ts";
 import { encodeCommand, encodeControl, encodeState } from "../../core/metadata/codec.ts";
 import { COMMAND_LEVEL } from "../../core/metadata/commands.ts";
 import { releasesAfterRecovery } from "../../core/metadata/dropped-keys.ts";
@@ -7,6 +5,8 @@ import type { ControlState } from "../../core/metadata/state.ts";
 import { ControlMachine } from "../../core/metadata/state-machine.ts";
 import { encodeStateTransfer } from "../../core/metadata/state-transfer.ts";
 import { type Saved, soleVoterState } from "../../core/raft/core.ts";
+import { InputError, present } from "../../kernel/assert.ts";
+import { toHex } from "../../kernel/bytes.ts";
 import type { Config } from "../../runtime/config/types.ts";
 import type { Env } from "../../runtime/env/env.ts";
 import type { RaftLoad, RaftStore } from "../../storage/raft-store.ts";

@@ -1,9 +1,9 @@
-import { InputError } from "../../core/kernel/assert.ts";
-import { toHex } from "../../core/kernel/bytes.ts";
-import { LEVEL_KNOWN } from "../../core/kernel/features.ts";
 import type { Result } from "../../core/metadata/apply.ts";
 import type { Member } from "../../core/metadata/schemas.ts";
 import type { ControlState } from "../../core/metadata/state.ts";
+import { InputError } from "../../kernel/assert.ts";
+import { toHex } from "../../kernel/bytes.ts";
+import { LEVEL_KNOWN } from "../../kernel/features.ts";
 import type { Config } from "../../runtime/config/types.ts";
 import type { Env } from "../../runtime/env/env.ts";
 import { LinkError } from "../../runtime/transport/link.ts";

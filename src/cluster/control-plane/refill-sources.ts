@@ -1,4 +1,4 @@
-import type { NodeId } from "../../core/kernel/ids.ts";
+import type { NodeId } from "../../kernel/ids.ts";
 import { IS_COMPLETE } from "../../replica/sync/messages.ts";
 import { ignoreTransient } from "../../replica/types/transient-errors.ts";
 import { RemoteError } from "../../runtime/transport/link.ts";

@@ -1,8 +1,8 @@
-import { InputError } from "../../core/kernel/assert.ts";
-import { EMPTY_BYTES } from "../../core/kernel/bytes.ts";
 import type { Result } from "../../core/metadata/apply.ts";
 import type { GossipStatus } from "../../core/metadata/raft-roles.ts";
 import { type ControlState, nodeIn } from "../../core/metadata/state.ts";
+import { InputError } from "../../kernel/assert.ts";
+import { EMPTY_BYTES } from "../../kernel/bytes.ts";
 import type { Env } from "../../runtime/env/env.ts";
 import { LinkError } from "../../runtime/transport/link.ts";
 import { OutcomeUnknown, RaftRefusal } from "../raft-driver/refusal.ts";

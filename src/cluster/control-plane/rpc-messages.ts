@@ -1,9 +1,9 @@
 import { z } from "zod";
-import { InputError } from "../../core/kernel/assert.ts";
-import { utf8 } from "../../core/kernel/bytes.ts";
 import type { Result } from "../../core/metadata/apply.ts";
 import { REFUSALS, type Slug } from "../../core/metadata/refusals.ts";
 import { count } from "../../core/metadata/schemas.ts";
+import { InputError } from "../../kernel/assert.ts";
+import { utf8 } from "../../kernel/bytes.ts";
 
 // The messages of the control plane's RPC, which nodes send each other on `control` links, beside Raft's own messages. The called node
 // has checked that the caller knows the cluster's salt.

@@ -1,7 +1,7 @@
-import { InputError } from "../../core/kernel/assert.ts";
 import type { Result } from "../../core/metadata/apply.ts";
 import { decodeCommand } from "../../core/metadata/codec.ts";
 import { type ControlState, nodeIn } from "../../core/metadata/state.ts";
+import { InputError } from "../../kernel/assert.ts";
 import type { Hello } from "../../runtime/transport/frames.ts";
 import { OutcomeUnknown, RaftRefusal } from "../raft-driver/refusal.ts";
 import {

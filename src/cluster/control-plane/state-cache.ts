@@ -1,6 +1,6 @@
-import { InputError } from "../../core/kernel/assert.ts";
-import { fromBase64, toBase64 } from "../../core/kernel/bytes.ts";
 import type { ControlState } from "../../core/metadata/state.ts";
+import { InputError } from "../../kernel/assert.ts";
+import { fromBase64, toBase64 } from "../../kernel/bytes.ts";
 import type { LocalState } from "../../replica/api.ts";
 import type { Env, Timer } from "../../runtime/env/env.ts";
 

@@ -1,7 +1,7 @@
-import { InputError } from "../../core/kernel/assert.ts";
 import type { Result } from "../../core/metadata/apply.ts";
 import { decodeCommand } from "../../core/metadata/codec.ts";
 import type { ControlMachine } from "../../core/metadata/state-machine.ts";
+import { InputError } from "../../kernel/assert.ts";
 import type { Applied, StateMachine } from "../raft-driver/state-machine.ts";
 
 // An adapter that keeps the Raft driver ignorant of the metadata that it replicates.

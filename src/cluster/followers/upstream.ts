@@ -1,5 +1,5 @@
-import type { NodeId } from "../../core/kernel/ids.ts";
 import type { ControlState } from "../../core/metadata/state.ts";
+import type { NodeId } from "../../kernel/ids.ts";
 import { ignoreTransient, isTransient, Unavailable } from "../../replica/api.ts";
 import type { Replica } from "../../replica/replica.ts";
 import { PeriodicTask } from "../../runtime/async/periodic-task.ts";

@@ -1,4 +1,4 @@
-import type { NodeId } from "../../core/kernel/ids.ts";
+import type { NodeId } from "../../kernel/ids.ts";
 import type { Address } from "../../runtime/env/env.ts";
 import type { Closer } from "../../storage/close-all.ts";
 import type { RowKey } from "../../storage/store.ts";

@@ -1,5 +1,5 @@
-import { utf8, Writer } from "../../core/kernel/bytes.ts";
-import { fnv1a, type Sha256 } from "../../core/kernel/hashing.ts";
+import { utf8, Writer } from "../../kernel/bytes.ts";
+import { fnv1a, type Sha256 } from "../../kernel/hashing.ts";
 
 // The partitioner for token-aware routing: a seeded hash that clients can compute (client/routes.ts does). It chooses only a key's shard.
 // Partitions, digests and tokens keep the secret salt. These functions determine where stored data is, so they can never change.

@@ -1,7 +1,4 @@
 import { hashKey } from "../../../crdt/index.ts";
-import { isMarkKey, shardIndexOfMark } from "../../core/kernel/device-mark-keys.ts";
-import { hashTag, taggedSlotOf } from "../../core/kernel/hash-tags.ts";
-import type { Sha256 } from "../../core/kernel/hashing.ts";
 import {
   EVERYWHERE_NAME,
   type Holders,
@@ -12,6 +9,9 @@ import {
 } from "../../core/metadata/homes.ts";
 import { homeNamed } from "../../core/metadata/resharding.ts";
 import { type ControlState, sorted } from "../../core/metadata/state.ts";
+import { isMarkKey, shardIndexOfMark } from "../../kernel/device-mark-keys.ts";
+import { hashTag, taggedSlotOf } from "../../kernel/hash-tags.ts";
+import type { Sha256 } from "../../kernel/hashing.ts";
 import type { RowKey } from "../../storage/store.ts";
 import { publicHashOf, publicSeedOf } from "./public-hash.ts";
 

@@ -1,6 +1,6 @@
-import type { Span } from "../../core/kernel/span.ts";
 import type { Message } from "../../core/raft/messages.ts";
 import type { Raft } from "../../core/raft/raft.ts";
+import type { Span } from "../../kernel/span.ts";
 import type { Env } from "../../runtime/env/env.ts";
 import type { RaftStats } from "./stats.ts";
 

@@ -1,10 +1,10 @@
-import { InputError, present } from "../../core/kernel/assert.ts";
-import { EMPTY_BYTES } from "../../core/kernel/bytes.ts";
 import type { GroupChange } from "../../core/raft/configuration.ts";
 import { bootstrapState, NOTHING_SAVED, type Saved } from "../../core/raft/core.ts";
 import type { LostLogError } from "../../core/raft/log.ts";
 import type { Message } from "../../core/raft/messages.ts";
 import type { Id } from "../../core/raft/quorum.ts";
+import { InputError, present } from "../../kernel/assert.ts";
+import { EMPTY_BYTES } from "../../kernel/bytes.ts";
 import { sleep } from "../../runtime/async/sleep.ts";
 import type { Env } from "../../runtime/env/env.ts";
 import { closeAll } from "../../storage/close-all.ts";

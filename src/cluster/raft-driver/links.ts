@@ -1,7 +1,7 @@
-import { InputError } from "../../core/kernel/assert.ts";
 import type { Snapshot } from "../../core/raft/log.ts";
 import type { Message } from "../../core/raft/messages.ts";
 import type { Id } from "../../core/raft/quorum.ts";
+import { InputError } from "../../kernel/assert.ts";
 import type { Address, Env } from "../../runtime/env/env.ts";
 import { bytes, FRAME, type Hello, parseBody } from "../../runtime/transport/frames.ts";
 import { type Link, LinkError } from "../../runtime/transport/link.ts";

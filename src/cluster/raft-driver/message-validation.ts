@@ -1,6 +1,6 @@
-import { InputError } from "../../core/kernel/assert.ts";
 import type { Message } from "../../core/raft/messages.ts";
 import type { Raft } from "../../core/raft/raft.ts";
+import { InputError } from "../../kernel/assert.ts";
 
 // Plausibility checks on incoming Raft messages, so that one corrupt term or index can't disable the group.
 

@@ -1,7 +1,7 @@
-import { InputError } from "../../core/kernel/assert.ts";
-import { Reader, Writer } from "../../core/kernel/bytes.ts";
 import type { Payload } from "../../core/raft/log.ts";
 import type { Id } from "../../core/raft/quorum.ts";
+import { InputError } from "../../kernel/assert.ts";
+import { Reader, Writer } from "../../kernel/bytes.ts";
 import type { Env, Timer } from "../../runtime/env/env.ts";
 import { OutcomeUnknown, RaftRefusal } from "./refusal.ts";
 import type { RaftStats } from "./stats.ts";

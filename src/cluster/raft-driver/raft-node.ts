@@ -1,8 +1,8 @@
-import { InputError } from "../../core/kernel/assert.ts";
 import { LostLogError, type Payload } from "../../core/raft/log.ts";
 import type { Message } from "../../core/raft/messages.ts";
 import type { Id } from "../../core/raft/quorum.ts";
 import { Raft } from "../../core/raft/raft.ts";
+import { InputError } from "../../kernel/assert.ts";
 import type { Env } from "../../runtime/env/env.ts";
 import type { RaftStore, WholeRaftLoad } from "../../storage/raft-store.ts";
 import { ElectionMonitor } from "./election-monitor.ts";

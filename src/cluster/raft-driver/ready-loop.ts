@@ -1,12 +1,12 @@
-import { present } from "../../core/kernel/assert.ts";
-import type { Histogram } from "../../core/kernel/histogram.ts";
-import { failedWith } from "../../core/kernel/span.ts";
 import type { HardState, Saved } from "../../core/raft/core.ts";
 import type { Entry, Snapshot } from "../../core/raft/log.ts";
 import { sizeOf } from "../../core/raft/log.ts";
 import type { Message } from "../../core/raft/messages.ts";
 import type { Id } from "../../core/raft/quorum.ts";
 import type { Raft, Ready } from "../../core/raft/raft.ts";
+import { present } from "../../kernel/assert.ts";
+import type { Histogram } from "../../kernel/histogram.ts";
+import { failedWith } from "../../kernel/span.ts";
 import { nextTurn, sleep } from "../../runtime/async/sleep.ts";
 import type { Env } from "../../runtime/env/env.ts";
 import type { RaftSave, RaftStore } from "../../storage/raft-store.ts";

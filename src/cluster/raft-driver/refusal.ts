@@ -1,4 +1,4 @@
-import { InputError } from "../../core/kernel/assert.ts";
+import { InputError } from "../../kernel/assert.ts";
 
 // The errors of Raft requests. They distinguish a definite failure from an unknown outcome, because only the first is always safe to retry.
 

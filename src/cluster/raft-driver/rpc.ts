@@ -1,5 +1,5 @@
-import { InputError } from "../../core/kernel/assert.ts";
 import type { Id } from "../../core/raft/quorum.ts";
+import { InputError } from "../../kernel/assert.ts";
 import { withTimeout } from "../../runtime/async/timeout.ts";
 import type { Address, Env } from "../../runtime/env/env.ts";
 import type { Dialer } from "../../runtime/transport/dialer.ts";

@@ -1,4 +1,4 @@
-import { Histogram } from "../../core/kernel/histogram.ts";
+import { Histogram } from "../../kernel/histogram.ts";
 import { Latencies } from "./latencies.ts";
 
 // The counters and histograms of a Raft member.

@@ -1,5 +1,3 @@
-import { assertNever } from "../../core/kernel/assert.ts";
-import { Reader, Writer } from "../../core/kernel/bytes.ts";
 import {
   malformed,
   readChoice,
@@ -13,6 +11,8 @@ import {
 } from "../../core/raft/codec.ts";
 import type { Entry, Payload } from "../../core/raft/log.ts";
 import type { Append, Message } from "../../core/raft/messages.ts";
+import { assertNever } from "../../kernel/assert.ts";
+import { Reader, Writer } from "../../kernel/bytes.ts";
 
 // The versioned binary encoding of Raft messages.
 

@@ -9,7 +9,7 @@ import {
   samePath,
   slotTypeOf,
 } from "../../../crdt/index.ts";
-import { COUNT_FIELD, COUNT_PREFIX, VALUE_FIELD } from "../kernel/redis-fields.ts";
+import { COUNT_FIELD, COUNT_PREFIX, VALUE_FIELD } from "../../kernel/redis-fields.ts";
 
 // A cache of the rows that are known to have no conflict. Nearly all large rows are conflict-free, and nearly all writes keep them so.
 // Checking that again on each write would take time proportional to the row's size.

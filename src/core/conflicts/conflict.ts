@@ -1,8 +1,8 @@
 import type { Cell, DotKey, Op, Row, Sibling, TypeName } from "../../../crdt/index.ts";
 import { compareDots, dotKey, parseDotKey, register, samePath, startsWith, writeDots } from "../../../crdt/index.ts";
-import { InputError } from "../kernel/assert.ts";
-import { fromBase64Url, toBase64Url, Writer } from "../kernel/bytes.ts";
-import type { Sha256 } from "../kernel/hashing.ts";
+import { InputError } from "../../kernel/assert.ts";
+import { fromBase64Url, toBase64Url, Writer } from "../../kernel/bytes.ts";
+import type { Sha256 } from "../../kernel/hashing.ts";
 import { isKnownConflictFree, noteConflictFree } from "./conflict-free-cache.ts";
 import { LWW, type Policy } from "./policy.ts";
 import { cellsInFields, cellsOf, fieldsOf, nameOfType, placeOf, winnerAt } from "./projection.ts";

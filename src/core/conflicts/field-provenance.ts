@@ -1,8 +1,8 @@
 import type { Add, Cell, Dot, Row, Trace, VersionVector } from "../../../crdt/index.ts";
 import { compareDots, comparePaths, dotKey, idOf, MAX_DEPTH, samePath, startsWith } from "../../../crdt/index.ts";
-import { isWellFormed, utf8 } from "../kernel/bytes.ts";
-import { fnv1a } from "../kernel/hashing.ts";
-import { type ActorId, makeActorId, nodeOfActor, startOfActor } from "../kernel/ids.ts";
+import { isWellFormed, utf8 } from "../../kernel/bytes.ts";
+import { fnv1a } from "../../kernel/hashing.ts";
+import { type ActorId, makeActorId, nodeOfActor, startOfActor } from "../../kernel/ids.ts";
 import { hasAllStepsInTrace, mergeJson } from "./json-merge.ts";
 import { jsonOf, membersOf } from "./json-text.ts";
 import type { OfflineWrite, Replaced } from "./offline-timestamps.ts";

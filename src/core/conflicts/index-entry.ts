@@ -1,6 +1,6 @@
 import type { Cell } from "../../../crdt/index.ts";
-import { compareText } from "../kernel/bytes.ts";
-import { type NodeId, nodeOfActor } from "../kernel/ids.ts";
+import { compareText } from "../../kernel/bytes.ts";
+import { type NodeId, nodeOfActor } from "../../kernel/ids.ts";
 import type { Conflict } from "./conflict.ts";
 import { placeOf } from "./projection.ts";
 

@@ -1,5 +1,5 @@
-import { fromUtf8 } from "../kernel/bytes.ts";
-import { isJsonType } from "../kernel/content-types.ts";
+import { fromUtf8 } from "../../kernel/bytes.ts";
+import { isJsonType } from "../../kernel/content-types.ts";
 
 // Lossless JSON, handled as pieces of text. Numbers keep all their digits, and a name like `__proto__` is not special. A value that is
 // assembled from such pieces contains exactly what its writers wrote.

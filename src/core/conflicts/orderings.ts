@@ -1,6 +1,6 @@
 import type { Cell, Origin, RegisterContent } from "../../../crdt/index.ts";
 import { compareDots, compareHlc } from "../../../crdt/index.ts";
-import { assert } from "../kernel/assert.ts";
+import { assert } from "../../kernel/assert.ts";
 
 // Total orders of cells, such as last writer wins, so that the winner never depends on the order in which cells arrived.
 

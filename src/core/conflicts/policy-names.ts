@@ -2,7 +2,7 @@
 
 /** All policies. The API, the CLI, the control plane and tests take their lists from here; resolution-rules.ts says how each one chooses.
  *  - `shows`: a short description of the value that a read returns.
- *  - `feature`: what all nodes need to read this policy (core/kernel/features.ts). A new policy needs a new feature. */
+ *  - `feature`: what all nodes need to read this policy (kernel/features.ts). A new policy needs a new feature. */
 export const POLICIES = {
   lww: { shows: "the latest value", feature: "basics" },
   siblings: { shows: "all values, until a user decides", feature: "basics" },

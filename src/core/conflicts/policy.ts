@@ -1,5 +1,5 @@
-import { compareText, utf8 } from "../kernel/bytes.ts";
-import { fnv1a } from "../kernel/hashing.ts";
+import { compareText, utf8 } from "../../kernel/bytes.ts";
+import { fnv1a } from "../../kernel/hashing.ts";
 import type { PolicyName } from "./policy-names.ts";
 
 // Conflict policies and their lookup by bucket and key prefix.

@@ -9,8 +9,8 @@ import {
   slotTypeOf,
   typesAtKey,
 } from "../../../crdt/index.ts";
-import { assert, present } from "../kernel/assert.ts";
-import { compareText } from "../kernel/bytes.ts";
+import { assert, present } from "../../kernel/assert.ts";
+import { compareText } from "../../kernel/bytes.ts";
 import { latest } from "./orderings.ts";
 import { LWW, type Policy } from "./policy.ts";
 import { cellsAsRead, contendersAtKey, isApartFromHash, isOfNumber } from "./redis-numbers.ts";

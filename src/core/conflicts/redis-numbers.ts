@@ -1,7 +1,14 @@
 import type { BackOp, Cell, Op, Row } from "../../../crdt/index.ts";
 import { cellsMetBy, isOfCounter, onlyRemoves, samePath, startsWith } from "../../../crdt/index.ts";
-import { InputError } from "../kernel/assert.ts";
-import { BINARY_TYPE, COUNT_FIELD, COUNT_PREFIX, integerIn, TEXT_TYPE, VALUE_FIELD } from "../kernel/redis-fields.ts";
+import { InputError } from "../../kernel/assert.ts";
+import {
+  BINARY_TYPE,
+  COUNT_FIELD,
+  COUNT_PREFIX,
+  integerIn,
+  TEXT_TYPE,
+  VALUE_FIELD,
+} from "../../kernel/redis-fields.ts";
 
 // How all readers see the numbers of the Redis protocol (src/api/redis/layout.ts). A writer chooses a number's layout
 // by what its node has, so concurrent commands can store one number as two types, or two types as one map:

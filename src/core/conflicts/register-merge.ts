@@ -1,5 +1,5 @@
 import type { Cell } from "../../../crdt/index.ts";
-import { utf8 } from "../kernel/bytes.ts";
+import { utf8 } from "../../kernel/bytes.ts";
 import { mergeJson } from "./json-merge.ts";
 import { elementsOf, jsonOf } from "./json-text.ts";
 import { contentOf, inTime, latest } from "./orderings.ts";

@@ -1,7 +1,7 @@
 import type { Cell, RegisterContent } from "../../../crdt/index.ts";
-import { compareText, fromUtf8 } from "../kernel/bytes.ts";
-import { isTextType } from "../kernel/content-types.ts";
-import { nodeOfActor } from "../kernel/ids.ts";
+import { compareText, fromUtf8 } from "../../kernel/bytes.ts";
+import { isTextType } from "../../kernel/content-types.ts";
+import { nodeOfActor } from "../../kernel/ids.ts";
 import { compareNumbers, isNumber, jsonOf } from "./json-text.ts";
 import { contentOf, earlier, later, latest, originOf, preferred } from "./orderings.ts";
 import type { Policy } from "./policy.ts";

@@ -1,6 +1,6 @@
 import type { Cell, Dot, Op } from "../../../crdt/index.ts";
 import { tickHlc } from "../../../crdt/index.ts";
-import { equalBytes } from "../kernel/bytes.ts";
+import { equalBytes } from "../../kernel/bytes.ts";
 import { originOf } from "./orderings.ts";
 import type { Policy } from "./policy.ts";
 import { showRegister } from "./resolution-rules.ts";

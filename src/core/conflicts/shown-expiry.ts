@@ -1,5 +1,5 @@
 import { largeCells, NEVER, type Phase, type Row } from "../../../crdt/index.ts";
-import { equalBytes } from "../kernel/bytes.ts";
+import { equalBytes } from "../../kernel/bytes.ts";
 import { conflictsOf } from "./conflict.ts";
 import type { Policy } from "./policy.ts";
 import { project, type Shown } from "./projection.ts";

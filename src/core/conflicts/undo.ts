@@ -1,6 +1,6 @@
 import type { BackOp, Cell, Content, SlotType } from "../../../crdt/index.ts";
 import { bounded, comparePaths, countedAgain, register, slotTypeOf, startsWith } from "../../../crdt/index.ts";
-import { InputError } from "../kernel/assert.ts";
+import { InputError } from "../../kernel/assert.ts";
 import { traceOfRepeat } from "./field-provenance.ts";
 import { contentOf, later, latest, originOf } from "./orderings.ts";
 import type { Policy } from "./policy.ts";

@@ -1,5 +1,5 @@
-import { utf8 } from "../kernel/bytes.ts";
-import { hasFeature } from "../kernel/features.ts";
+import { utf8 } from "../../kernel/bytes.ts";
+import { hasFeature } from "../../kernel/features.ts";
 import type { CommandOf } from "./commands.ts";
 import { ISSUERS_MAX, lastIssuerRefusal } from "./issuers.ts";
 import { refuse } from "./refusals.ts";

@@ -1,5 +1,5 @@
-import { assert } from "../kernel/assert.ts";
-import { hasFeature } from "../kernel/features.ts";
+import { assert } from "../../kernel/assert.ts";
+import { hasFeature } from "../../kernel/features.ts";
 import { ACCESS_COMMANDS, versionOfRole } from "./access-commands.ts";
 import { exactRightRefusal } from "./bucket-rights.ts";
 import type { Command, CommandOf, Kind } from "./commands.ts";

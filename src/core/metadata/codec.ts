@@ -1,8 +1,8 @@
 import { z } from "zod";
-import { assert, InputError } from "../kernel/assert.ts";
-import { compareText, equalBytes, fromUtf8, toHex, utf8 } from "../kernel/bytes.ts";
-import { LEVEL_KNOWN } from "../kernel/features.ts";
-import type { Sha256 } from "../kernel/hashing.ts";
+import { assert, InputError } from "../../kernel/assert.ts";
+import { compareText, equalBytes, fromUtf8, toHex, utf8 } from "../../kernel/bytes.ts";
+import { LEVEL_KNOWN } from "../../kernel/features.ts";
+import type { Sha256 } from "../../kernel/hashing.ts";
 import type { Control, RecentCommand, Result } from "./apply.ts";
 import { RECENT_MAX } from "./apply.ts";
 import { type Command, commandSchema } from "./commands.ts";

@@ -1,7 +1,7 @@
 import { z } from "zod";
 import { BUCKET_TYPE_FEATURES, type BucketType } from "../../../crdt/type-names.ts";
+import { type Feature, levelWith } from "../../kernel/features.ts";
 import { POLICIES } from "../conflicts/policy-names.ts";
-import { type Feature, levelWith } from "../kernel/features.ts";
 import { defaultKeySchema } from "./default-key.ts";
 import { checksWrites } from "./field-rules.ts";
 import { newFollowerSchema } from "./followers.ts";

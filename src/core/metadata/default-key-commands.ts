@@ -1,4 +1,4 @@
-import { compareText } from "../kernel/bytes.ts";
+import { compareText } from "../../kernel/bytes.ts";
 import type { CommandOf } from "./commands.ts";
 import { isEncrypted, whyTooMany } from "./default-key.ts";
 import { dropOf } from "./drops.ts";

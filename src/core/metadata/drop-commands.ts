@@ -1,4 +1,4 @@
-import { hasFeature } from "../kernel/features.ts";
+import { hasFeature } from "../../kernel/features.ts";
 import type { CommandOf } from "./commands.ts";
 import { withoutExemption } from "./default-key-commands.ts";
 import { DROPPED_KEYS_MAX } from "./dropped-keys.ts";

@@ -1,5 +1,5 @@
 import { z } from "zod";
-import { isWellFormed } from "../kernel/bytes.ts";
+import { isWellFormed } from "../../kernel/bytes.ts";
 
 // The syntax of the parts of an access rule that check what a write does: its verb and field conditions, as in `update(author=unchanged)`.
 

@@ -1,5 +1,5 @@
-import { compareText } from "../kernel/bytes.ts";
-import { hasFeature, levelWith } from "../kernel/features.ts";
+import { compareText } from "../../kernel/bytes.ts";
+import { hasFeature, levelWith } from "../../kernel/features.ts";
 import type { CommandOf } from "./commands.ts";
 import { nameOfHome } from "./generations.ts";
 import { withHomes } from "./holder-commands.ts";

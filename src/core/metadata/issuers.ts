@@ -1,5 +1,5 @@
 import { z } from "zod";
-import { isLoopbackHost } from "../kernel/host-port.ts";
+import { isLoopbackHost } from "../../kernel/host-port.ts";
 import { count, MAX, name, text } from "./schemas.ts";
 
 // Issuers: the OpenID Connect providers whose JWTs identify users (src/security/oidc). In the control plane from feature level 3 on.

@@ -1,7 +1,7 @@
-import { present } from "../kernel/assert.ts";
-import { compareText, fromHex } from "../kernel/bytes.ts";
-import { hasFeature } from "../kernel/features.ts";
-import { equalMacs } from "../kernel/mac.ts";
+import { present } from "../../kernel/assert.ts";
+import { compareText, fromHex } from "../../kernel/bytes.ts";
+import { hasFeature } from "../../kernel/features.ts";
+import { equalMacs } from "../../kernel/mac.ts";
 import type { CommandOf } from "./commands.ts";
 import { withoutNode } from "./holder-commands.ts";
 import { withNewcomer } from "./rebalance-commands.ts";

@@ -1,4 +1,4 @@
-import { compareText } from "../kernel/bytes.ts";
+import { compareText } from "../../kernel/bytes.ts";
 import type { CommandOf } from "./commands.ts";
 import type { Holders, Sharding } from "./homes.ts";
 import type { RequestedTransfer } from "./rebalancing.ts";

@@ -1,5 +1,5 @@
 import { z } from "zod";
-import { isWellFormed, utf8 } from "../kernel/bytes.ts";
+import { isWellFormed, utf8 } from "../../kernel/bytes.ts";
 import { author, bucketName, count, keyPrefix, type PolicyPlace, reasonText, timeMs } from "./schemas.ts";
 
 // The JSON Schemas that clients' writes must satisfy, each for a bucket or for its keys with a prefix (src/db/schemas).

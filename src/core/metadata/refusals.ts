@@ -1,4 +1,4 @@
-import { InputError } from "../kernel/assert.ts";
+import { InputError } from "../../kernel/assert.ts";
 
 // The reasons for which the state machine rejects a command, as stable slugs for clients.
 

@@ -1,4 +1,4 @@
-import { present } from "../kernel/assert.ts";
+import { present } from "../../kernel/assert.ts";
 import type { CommandOf } from "./commands.ts";
 import { isWithinHome, nameOfHome } from "./generations.ts";
 import { withHomes } from "./holder-commands.ts";

@@ -1,9 +1,9 @@
 import { z } from "zod";
 import { BUCKET_TYPES } from "../../../crdt/type-names.ts";
+import { isWellFormed, utf8 } from "../../kernel/bytes.ts";
+import { splitHostPort } from "../../kernel/host-port.ts";
+import { NAME } from "../../kernel/ids.ts";
 import { POLICIES, POLICY_NAMES, type PolicyName } from "../conflicts/policy-names.ts";
-import { isWellFormed, utf8 } from "../kernel/bytes.ts";
-import { splitHostPort } from "../kernel/host-port.ts";
-import { NAME } from "../kernel/ids.ts";
 import { FIELDS_OF_RULE_MAX, fieldRuleSchema, isEffect, RULE_BYTES_MAX, UNCHANGED } from "./field-rules.ts";
 import { generationId } from "./generations.ts";
 import { isPattern, KEY_VERBS, PATTERN_CHARS_MAX } from "./key-patterns.ts";
@@ -166,7 +166,7 @@ export const endedRunsSchema = z.strictObject({
 /** From feature level 2 on: true if conflicts that the policy can decide are resolved automatically. */
 const settle = z.boolean().exactOptional();
 const level = z.string().regex(/^[A-Za-z0-9][A-Za-z0-9:,_-]{0,63}$/, "must be a level, such as quorum");
-/** The default consistency level of the bucket's writes (core/kernel/consistency-levels.ts). From feature level 2 on. */
+/** The default consistency level of the bucket's writes (kernel/consistency-levels.ts). From feature level 2 on. */
 const w = level.exactOptional();
 /** The default consistency level of the bucket's reads. From feature level 3 on. */
 const r = level.exactOptional();

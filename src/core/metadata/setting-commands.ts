@@ -1,5 +1,5 @@
-import { utf8Length } from "../kernel/bytes.ts";
-import { hasFeature } from "../kernel/features.ts";
+import { utf8Length } from "../../kernel/bytes.ts";
+import { hasFeature } from "../../kernel/features.ts";
 import type { CommandOf } from "./commands.ts";
 import { hasDerivedKey, isEncrypted } from "./default-key.ts";
 import { setDefaultKey } from "./default-key-commands.ts";

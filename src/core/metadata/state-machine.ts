@@ -1,6 +1,6 @@
-import { InputError } from "../kernel/assert.ts";
-import { LEVEL_KNOWN } from "../kernel/features.ts";
-import type { Sha256 } from "../kernel/hashing.ts";
+import { InputError } from "../../kernel/assert.ts";
+import { LEVEL_KNOWN } from "../../kernel/features.ts";
+import type { Sha256 } from "../../kernel/hashing.ts";
 import { apply, type Control, type Result, UNFOUNDED } from "./apply.ts";
 import {
   decodeCommand,

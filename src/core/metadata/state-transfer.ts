@@ -1,6 +1,6 @@
 import { z } from "zod";
-import { InputError } from "../kernel/assert.ts";
-import { fromUtf8, Reader, utf8, Writer } from "../kernel/bytes.ts";
+import { InputError } from "../../kernel/assert.ts";
+import { fromUtf8, Reader, utf8, Writer } from "../../kernel/bytes.ts";
 import { canonicalJson, type Json } from "./codec.ts";
 import { commandSchema, type Kind } from "./commands.ts";
 import { author, count, reasonText, requestId, timeMs } from "./schemas.ts";

@@ -1,5 +1,5 @@
 import type { z } from "zod";
-import { compareText } from "../kernel/bytes.ts";
+import { compareText } from "../../kernel/bytes.ts";
 import type { DefaultKey } from "./default-key.ts";
 import type { KeyReleases } from "./dropped-keys.ts";
 import type { Drop, EndedDrop } from "./drops.ts";

@@ -1,6 +1,6 @@
-import { concatBytes, fromHex, toHex, utf8 } from "../kernel/bytes.ts";
-import type { Sha256 } from "../kernel/hashing.ts";
-import { equalMacs } from "../kernel/mac.ts";
+import { concatBytes, fromHex, toHex, utf8 } from "../../kernel/bytes.ts";
+import type { Sha256 } from "../../kernel/hashing.ts";
+import { equalMacs } from "../../kernel/mac.ts";
 import type { ApiToken } from "./schemas.ts";
 
 // S3 clients sign with a secret that the node must know, but the cluster keeps only the hashes of tokens. So the secret

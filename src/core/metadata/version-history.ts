@@ -1,4 +1,4 @@
-import { utf8 } from "../kernel/bytes.ts";
+import { utf8 } from "../../kernel/bytes.ts";
 
 // Trims the version history of a table's rows to a size limit.
 

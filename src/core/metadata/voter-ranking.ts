@@ -1,4 +1,4 @@
-import { compareText } from "../kernel/bytes.ts";
+import { compareText } from "../../kernel/bytes.ts";
 import type { NewMember } from "./schemas.ts";
 
 // Ranks candidates for voters by failure domain, so that the loss of one region or zone costs few votes.

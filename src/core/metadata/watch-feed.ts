@@ -1,4 +1,4 @@
-import { assert } from "../kernel/assert.ts";
+import { assert } from "../../kernel/assert.ts";
 import type { Command, Kind } from "./commands.ts";
 import { type Change, diff, narrowedTo, replay } from "./diff.ts";
 import type { ControlState } from "./state.ts";

@@ -1,5 +1,5 @@
-import { InputError } from "../kernel/assert.ts";
-import { compareText, type Reader, type Writer } from "../kernel/bytes.ts";
+import { InputError } from "../../kernel/assert.ts";
+import { compareText, type Reader, type Writer } from "../../kernel/bytes.ts";
 import type { GroupChange, MemberChange } from "./configuration.ts";
 import type { Payload, SavedGroup, Snapshot } from "./log.ts";
 import type { Id } from "./quorum.ts";

@@ -1,4 +1,4 @@
-import { InputError } from "../kernel/assert.ts";
+import { InputError } from "../../kernel/assert.ts";
 import { FollowerProgress } from "./progress.ts";
 import { type Id, jointCommitted, jointVote, type VoteResult } from "./quorum.ts";
 

@@ -1,5 +1,5 @@
-import { InputError, present } from "../kernel/assert.ts";
-import type { Rng } from "../kernel/rng.ts";
+import { InputError, present } from "../../kernel/assert.ts";
+import type { Rng } from "../../kernel/rng.ts";
 import {
   type Configuration,
   changed,

@@ -1,4 +1,4 @@
-import { assert, InputError, present } from "../kernel/assert.ts";
+import { assert, InputError, present } from "../../kernel/assert.ts";
 import { changed, committedOf, type GroupChange, isJoint, voteOf } from "./configuration.ts";
 import type { Core } from "./core.ts";
 import { type Entry, fitting, type Payload, sizeOf } from "./log.ts";

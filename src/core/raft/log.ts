@@ -1,4 +1,4 @@
-import { assert, present } from "../kernel/assert.ts";
+import { assert, present } from "../../kernel/assert.ts";
 import type { GroupChange } from "./configuration.ts";
 import type { Id } from "./quorum.ts";
 

@@ -1,4 +1,4 @@
-import { assert } from "../kernel/assert.ts";
+import { assert } from "../../kernel/assert.ts";
 
 // Flow control of log replication, for each follower.
 

@@ -1,5 +1,5 @@
-import { assert, assertNever, InputError } from "../kernel/assert.ts";
-import type { Rng } from "../kernel/rng.ts";
+import { assert, assertNever, InputError } from "../../kernel/assert.ts";
+import type { Rng } from "../../kernel/rng.ts";
 import { type Configuration, isJoint } from "./configuration.ts";
 import { Core, type HardState, type RaftConfig, type Role, restored, type Saved, savedGroup } from "./core.ts";
 import { Election } from "./election.ts";

@@ -1,6 +1,6 @@
-import { InputError } from "../../core/kernel/assert.ts";
-import { hasFeature } from "../../core/kernel/features.ts";
 import { homeOf } from "../../core/metadata/homes.ts";
+import { InputError } from "../../kernel/assert.ts";
+import { hasFeature } from "../../kernel/features.ts";
 import { SUMMARY_DETAILS } from "../../replica/api.ts";
 import { prepareWhileReadable } from "../consistency/readiness.ts";
 import { meetForSnapshot } from "../consistency/session.ts";

@@ -1,9 +1,9 @@
 import { type Cell, encodeElement, type Row } from "../../../crdt/index.ts";
 import { cellsInFields, fieldsOf, placeOf, type Shown } from "../../core/conflicts/projection.ts";
-import { equalBytes, toHex } from "../../core/kernel/bytes.ts";
-import { shardIndexOfMark } from "../../core/kernel/device-mark-keys.ts";
-import { hasFeature } from "../../core/kernel/features.ts";
 import { homeOf } from "../../core/metadata/homes.ts";
+import { equalBytes, toHex } from "../../kernel/bytes.ts";
+import { shardIndexOfMark } from "../../kernel/device-mark-keys.ts";
+import { hasFeature } from "../../kernel/features.ts";
 import { rangesFingerprint } from "../../security/auth/covered-keys.ts";
 import type { Principal } from "../../security/auth/principal.ts";
 import { isCounting, usualLevel } from "../consistency/levels.ts";

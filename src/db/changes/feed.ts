@@ -1,6 +1,6 @@
 import { compareDots, type Dot, dotKey } from "../../../crdt/index.ts";
-import { concatBytes, toHex, utf8 } from "../../core/kernel/bytes.ts";
-import { isMarkKey, markKey } from "../../core/kernel/device-mark-keys.ts";
+import { concatBytes, toHex, utf8 } from "../../kernel/bytes.ts";
+import { isMarkKey, markKey } from "../../kernel/device-mark-keys.ts";
 import type { ChangedKeys, FeedPosition, PartitionSeen, ReadResult } from "../../replica/api.ts";
 import type { Timer } from "../../runtime/env/env.ts";
 import { covers, scanning } from "../../security/auth/covered-keys.ts";

@@ -1,6 +1,6 @@
-import { isMarkKey } from "../../core/kernel/device-mark-keys.ts";
-import { KeyIndex } from "../../core/kernel/key-index.ts";
-import { under } from "../../core/kernel/key-ranges.ts";
+import { isMarkKey } from "../../kernel/device-mark-keys.ts";
+import { KeyIndex } from "../../kernel/key-index.ts";
+import { under } from "../../kernel/key-ranges.ts";
 import type { ReplicaApi, ReplicaEvent } from "../../replica/api.ts";
 import { Pace } from "../../runtime/async/pace.ts";
 import type { LocalShard } from "../local-shard.ts";

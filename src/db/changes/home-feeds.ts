@@ -1,8 +1,8 @@
 import { Moved } from "../../cluster/placement/rpc/shard-rpc.ts";
 import { holdersOf, type Shard, shardAt, shardsOf } from "../../cluster/placement/shard-map.ts";
-import { present } from "../../core/kernel/assert.ts";
-import { ProblemError } from "../../core/kernel/problem-error.ts";
 import type { Home } from "../../core/metadata/homes.ts";
+import { present } from "../../kernel/assert.ts";
+import { ProblemError } from "../../kernel/problem-error.ts";
 import type { Context } from "../context.ts";
 import { isServedBy } from "../router/bucket-home.ts";
 import type { Router } from "../router/router.ts";

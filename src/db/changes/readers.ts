@@ -1,4 +1,4 @@
-import { ProblemError } from "../../core/kernel/problem-error.ts";
+import { ProblemError } from "../../kernel/problem-error.ts";
 import type { Principal } from "../../security/auth/principal.ts";
 import type { Scope } from "../tokens/feed-token.ts";
 import type { Form } from "./feed-forms.ts";

@@ -1,8 +1,8 @@
 import { z } from "zod";
 import type { Shard } from "../../cluster/placement/shard-map.ts";
 import type { HeldShard } from "../../cluster/placement/shards/held-shard.ts";
-import { EMPTY_BYTES, fromUtf8, utf8 } from "../../core/kernel/bytes.ts";
 import { homeOf } from "../../core/metadata/homes.ts";
+import { EMPTY_BYTES, fromUtf8, utf8 } from "../../kernel/bytes.ts";
 import { Unavailable } from "../../replica/api.ts";
 import type { Channel, Message } from "../../runtime/transport/channels.ts";
 import { count, parseBody } from "../../runtime/transport/frames.ts";

@@ -1,5 +1,5 @@
 import type { Shard } from "../../cluster/placement/shard-map.ts";
-import { ProblemError } from "../../core/kernel/problem-error.ts";
+import { ProblemError } from "../../kernel/problem-error.ts";
 import { type ConflictChange, isTransient } from "../../replica/api.ts";
 import { sleep } from "../../runtime/async/sleep.ts";
 import type { Timers } from "../../runtime/env/env.ts";

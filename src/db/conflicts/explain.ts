@@ -2,7 +2,7 @@ import type { Cell, Row, VersionVector } from "../../../crdt/index.ts";
 import { boundedIn, dotKey, typesAt } from "../../../crdt/index.ts";
 import { explainRow } from "../../core/conflicts/explain.ts";
 import { cellsOf } from "../../core/conflicts/projection.ts";
-import { toHex } from "../../core/kernel/bytes.ts";
+import { toHex } from "../../kernel/bytes.ts";
 import { type ReadResult, readJournalRecord } from "../../replica/api.ts";
 import type { JournalRecord, RowKey } from "../../storage/store.ts";
 import type { Context } from "../context.ts";

@@ -1,7 +1,7 @@
 import { TYPE_NAMES } from "../../../crdt/index.ts";
 import { tagOf } from "../../core/conflicts/index-entry.ts";
-import { InputError } from "../../core/kernel/assert.ts";
-import { compareText } from "../../core/kernel/bytes.ts";
+import { InputError } from "../../kernel/assert.ts";
+import { compareText } from "../../kernel/bytes.ts";
 import type { ScanResult } from "../../replica/api.ts";
 import type { Principal } from "../../security/auth/principal.ts";
 import type { OpeningCount, OpeningPlace, OpeningRange, RowKey } from "../../storage/store.ts";

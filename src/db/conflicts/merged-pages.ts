@@ -1,5 +1,5 @@
 import type { Shard } from "../../cluster/placement/shard-map.ts";
-import { compareBytes, compareText, utf8 } from "../../core/kernel/bytes.ts";
+import { compareBytes, compareText, utf8 } from "../../kernel/bytes.ts";
 import type { OpeningPlace } from "../../storage/store.ts";
 import { mustBeReadable } from "../consistency/readiness.ts";
 import type { Context } from "../context.ts";

@@ -1,6 +1,6 @@
 import type { Row } from "../../../crdt/index.ts";
 import { conflictId, conflictsOf, keyHashOfConflict, type Settling } from "../../core/conflicts/conflict.ts";
-import { ProblemError } from "../../core/kernel/problem-error.ts";
+import { ProblemError } from "../../kernel/problem-error.ts";
 import type { ClientWrite, ReadResult, WriteResult } from "../../replica/api.ts";
 import type { AuditEvent } from "../../security/audit/line.ts";
 import type { RowKey } from "../../storage/store.ts";

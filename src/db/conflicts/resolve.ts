@@ -1,5 +1,5 @@
 import { type Choice, conflictsOf, planResolution, type Settling } from "../../core/conflicts/conflict.ts";
-import { InputError } from "../../core/kernel/assert.ts";
+import { InputError } from "../../kernel/assert.ts";
 import type { PartitionSeen } from "../../replica/api.ts";
 import { defaultLevelOf } from "../consistency/default-level.ts";
 import { mustBeReadable } from "../consistency/readiness.ts";

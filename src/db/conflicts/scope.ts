@@ -1,6 +1,6 @@
 import { allShards, EVERYWHERE, type Shard, shardsOfBucket } from "../../cluster/placement/shard-map.ts";
-import { ProblemError } from "../../core/kernel/problem-error.ts";
 import { nameOfHome } from "../../core/metadata/generations.ts";
+import { ProblemError } from "../../kernel/problem-error.ts";
 import { problemOf } from "../problems.ts";
 import { homesLeftOut } from "../router/fan-out.ts";
 import type { Router } from "../router/router.ts";

@@ -1,7 +1,7 @@
 import { z } from "zod";
-import { InputError } from "../../core/kernel/assert.ts";
-import { concatBytes, fromUtf8 } from "../../core/kernel/bytes.ts";
 import { placeSchema, policySchema } from "../../core/metadata/schemas.ts";
+import { InputError } from "../../kernel/assert.ts";
+import { concatBytes, fromUtf8 } from "../../kernel/bytes.ts";
 import { Unavailable } from "../../replica/api.ts";
 import { count, parseBody } from "../../runtime/transport/frames.ts";
 import { LinkError } from "../../runtime/transport/link.ts";

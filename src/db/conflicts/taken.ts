@@ -1,4 +1,4 @@
-import { ProblemError } from "../../core/kernel/problem-error.ts";
+import { ProblemError } from "../../kernel/problem-error.ts";
 import type { JournalEntry } from "../../replica/api.ts";
 import type { LocalShard } from "../local-shard.ts";
 import type { View } from "../values/json.ts";

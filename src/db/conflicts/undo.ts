@@ -3,9 +3,9 @@ import { documentValue, dotKey, ENGINES, parseDotKey } from "../../../crdt/index
 import { EVERYWHERE } from "../../cluster/placement/shard-map.ts";
 import { keyHashOfConflict } from "../../core/conflicts/conflict.ts";
 import { bringBack, UNDOES } from "../../core/conflicts/undo.ts";
-import { fromBase64Url, fromUtf8, toBase64Url } from "../../core/kernel/bytes.ts";
-import { hasFeature } from "../../core/kernel/features.ts";
-import { ProblemError } from "../../core/kernel/problem-error.ts";
+import { fromBase64Url, fromUtf8, toBase64Url } from "../../kernel/bytes.ts";
+import { hasFeature } from "../../kernel/features.ts";
+import { ProblemError } from "../../kernel/problem-error.ts";
 import type { ClientWrite, JournalEntry, ReadResult } from "../../replica/api.ts";
 import { RefusedItem, readJournalRecord } from "../../replica/api.ts";
 import { inspectDocument } from "../../replica/documents/inspect.ts";

@@ -1,4 +1,4 @@
-import { InputError } from "../../core/kernel/assert.ts";
+import { InputError } from "../../kernel/assert.ts";
 import type { StalenessBound } from "../../replica/api.ts";
 import { OWNERS_MAX } from "../../replica/types/replica-set.ts";
 import { parseDurationMs } from "../../runtime/config/units.ts";

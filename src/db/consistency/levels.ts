@@ -1,6 +1,6 @@
-import { InputError } from "../../core/kernel/assert.ts";
-import { COUNTING_LEVELS, PLAIN_LEVELS } from "../../core/kernel/consistency-levels.ts";
-import { ProblemError } from "../../core/kernel/problem-error.ts";
+import { InputError } from "../../kernel/assert.ts";
+import { COUNTING_LEVELS, PLAIN_LEVELS } from "../../kernel/consistency-levels.ts";
+import { ProblemError } from "../../kernel/problem-error.ts";
 import { type Level, levelName, levelOf } from "../../replica/api.ts";
 import type { Context } from "../context.ts";
 import type { LocalShard } from "../local-shard.ts";

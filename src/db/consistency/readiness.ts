@@ -1,4 +1,4 @@
-import { ProblemError } from "../../core/kernel/problem-error.ts";
+import { ProblemError } from "../../kernel/problem-error.ts";
 import { sleep } from "../../runtime/async/sleep.ts";
 import { pollUntil } from "../../runtime/async/timeout.ts";
 import { clientAddressOf, urlOf } from "../addresses.ts";

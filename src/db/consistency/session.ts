@@ -1,8 +1,8 @@
 import { VersionVector } from "../../../crdt/index.ts";
-import { InputError } from "../../core/kernel/assert.ts";
-import { hasFeature } from "../../core/kernel/features.ts";
-import { ProblemError } from "../../core/kernel/problem-error.ts";
 import { isClosed } from "../../core/metadata/resharding.ts";
+import { InputError } from "../../kernel/assert.ts";
+import { hasFeature } from "../../kernel/features.ts";
+import { ProblemError } from "../../kernel/problem-error.ts";
 import {
   isSummary,
   levelName,

@@ -1,6 +1,6 @@
-import { requireFeature } from "../../core/kernel/features.ts";
-import { ProblemError } from "../../core/kernel/problem-error.ts";
 import { isClosed } from "../../core/metadata/resharding.ts";
+import { requireFeature } from "../../kernel/features.ts";
+import { ProblemError } from "../../kernel/problem-error.ts";
 import { type LateOwner, type ReplicaApi, type StalenessBound, Unavailable } from "../../replica/api.ts";
 import { formatDuration } from "../../runtime/config/units.ts";
 import type { Context } from "../context.ts";

@@ -1,5 +1,5 @@
-import { nodeOfActor } from "../../core/kernel/ids.ts";
-import { ProblemError } from "../../core/kernel/problem-error.ts";
+import { nodeOfActor } from "../../kernel/ids.ts";
+import { ProblemError } from "../../kernel/problem-error.ts";
 import type { RowKey } from "../../storage/store.ts";
 import type { Context } from "../context.ts";
 import { EventQueue, MAX_STREAMS } from "../event-queue.ts";

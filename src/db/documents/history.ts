@@ -1,8 +1,8 @@
 import type { Part } from "../../../crdt/index.ts";
 import { compareDots, compareHlc, dotKey, parseDotKey } from "../../../crdt/index.ts";
-import { InputError, present } from "../../core/kernel/assert.ts";
-import { nodeOfActor } from "../../core/kernel/ids.ts";
-import { ProblemError } from "../../core/kernel/problem-error.ts";
+import { InputError, present } from "../../kernel/assert.ts";
+import { nodeOfActor } from "../../kernel/ids.ts";
+import { ProblemError } from "../../kernel/problem-error.ts";
 import {
   isMixed,
   newestFirst,

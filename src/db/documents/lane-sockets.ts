@@ -1,5 +1,5 @@
 import { z } from "zod";
-import { EMPTY_BYTES } from "../../core/kernel/bytes.ts";
+import { EMPTY_BYTES } from "../../kernel/bytes.ts";
 import type { MessageSocket } from "../../runtime/env/env.ts";
 import type { Channel } from "../../runtime/transport/channels.ts";
 import { parseBody } from "../../runtime/transport/frames.ts";

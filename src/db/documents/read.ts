@@ -1,5 +1,5 @@
 import { isDocument } from "../../../crdt/index.ts";
-import { ProblemError } from "../../core/kernel/problem-error.ts";
+import { ProblemError } from "../../kernel/problem-error.ts";
 import type { PartitionSeen, ReadResult } from "../../replica/api.ts";
 import type { EngineName, OpenDocument } from "../../replica/documents/engine.ts";
 import { asOf } from "../../replica/documents/history.ts";

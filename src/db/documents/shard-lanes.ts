@@ -1,7 +1,7 @@
 import { z } from "zod";
 import { EVERYWHERE, type Shard } from "../../cluster/placement/shard-map.ts";
 import type { HeldShard } from "../../cluster/placement/shards/held-shard.ts";
-import { present } from "../../core/kernel/assert.ts";
+import { present } from "../../kernel/assert.ts";
 import { Unavailable } from "../../replica/api.ts";
 import type { Hub } from "../../replica/documents/hub.ts";
 import type { MessageSocket } from "../../runtime/env/env.ts";

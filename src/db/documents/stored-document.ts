@@ -1,7 +1,7 @@
 import type { Part } from "../../../crdt/index.ts";
 import { documentValue } from "../../../crdt/index.ts";
 import { documentIn } from "../../core/conflicts/projection.ts";
-import { InputError } from "../../core/kernel/assert.ts";
+import { InputError } from "../../kernel/assert.ts";
 import type { Deletion, ReadResult } from "../../replica/api.ts";
 import type { EngineName } from "../../replica/documents/engine.ts";
 import type { RowKey } from "../../storage/store.ts";

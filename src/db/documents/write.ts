@@ -1,7 +1,7 @@
 import { dotKey, type Row, rowDigest } from "../../../crdt/index.ts";
-import { InputError } from "../../core/kernel/assert.ts";
-import { toBase64Url } from "../../core/kernel/bytes.ts";
-import { ProblemError } from "../../core/kernel/problem-error.ts";
+import { InputError } from "../../kernel/assert.ts";
+import { toBase64Url } from "../../kernel/bytes.ts";
+import { ProblemError } from "../../kernel/problem-error.ts";
 import type { WriteResult } from "../../replica/api.ts";
 import type { Editor } from "../../replica/documents/edits.ts";
 import type { EngineName } from "../../replica/documents/engine.ts";

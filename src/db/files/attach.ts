@@ -1,10 +1,10 @@
 import type { BackOp, Op, Row } from "../../../crdt/index.ts";
-import { InputError, present } from "../../core/kernel/assert.ts";
-import { equalBytes, toBase64Url, utf8 } from "../../core/kernel/bytes.ts";
-import { isJsonType } from "../../core/kernel/content-types.ts";
-import { hasFeature } from "../../core/kernel/features.ts";
-import type { Sha256 } from "../../core/kernel/hashing.ts";
-import { ProblemError } from "../../core/kernel/problem-error.ts";
+import { InputError, present } from "../../kernel/assert.ts";
+import { equalBytes, toBase64Url, utf8 } from "../../kernel/bytes.ts";
+import { isJsonType } from "../../kernel/content-types.ts";
+import { hasFeature } from "../../kernel/features.ts";
+import type { Sha256 } from "../../kernel/hashing.ts";
+import { ProblemError } from "../../kernel/problem-error.ts";
 import { type ClientWrite, ignoreTransient } from "../../replica/api.ts";
 import type { Pins } from "../../replica/chunks/chunk-store.ts";
 import { otherBody } from "../../replica/idempotency/deduplication.ts";

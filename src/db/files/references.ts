@@ -1,7 +1,7 @@
 import { z } from "zod";
 import { type BackOp, type Op, type Row, samePath } from "../../../crdt/index.ts";
-import { InputError } from "../../core/kernel/assert.ts";
-import { isJsonType } from "../../core/kernel/content-types.ts";
+import { InputError } from "../../kernel/assert.ts";
+import { isJsonType } from "../../kernel/content-types.ts";
 import type { Judge } from "../../replica/api.ts";
 import { FILE_TYPE, jsonIn, MANIFEST_TYPE } from "../../storage/blobs/manifest.ts";
 import { valuesAt } from "../rules/field-values.ts";

@@ -1,12 +1,12 @@
 import { z } from "zod";
 import { type Cell, compareHlc, encodeElement, hashKey, type Op, type Row } from "../../../crdt/index.ts";
 import { markIndexOf } from "../../cluster/placement/shard-map.ts";
-import { InputError } from "../../core/kernel/assert.ts";
-import { fromBase64Url, fromUtf8, toBase64, toBase64Url, toHex, utf8 } from "../../core/kernel/bytes.ts";
-import { filesFlagKey, markKey, UPLOAD_KEYS } from "../../core/kernel/device-mark-keys.ts";
-import { requireFeature } from "../../core/kernel/features.ts";
-import { LruMap } from "../../core/kernel/lru-map.ts";
 import { isEncrypted } from "../../core/metadata/default-key.ts";
+import { InputError } from "../../kernel/assert.ts";
+import { fromBase64Url, fromUtf8, toBase64, toBase64Url, toHex, utf8 } from "../../kernel/bytes.ts";
+import { filesFlagKey, markKey, UPLOAD_KEYS } from "../../kernel/device-mark-keys.ts";
+import { requireFeature } from "../../kernel/features.ts";
+import { LruMap } from "../../kernel/lru-map.ts";
 import { type ClientWrite, mustBeOpen } from "../../replica/api.ts";
 import type { Pins } from "../../replica/chunks/chunk-store.ts";
 import type { Chunks } from "../../replica/chunks/chunks.ts";

@@ -1,7 +1,7 @@
 import type { Row } from "../../../crdt/index.ts";
 import { EVERYWHERE, type Shard, shardsOf } from "../../cluster/placement/shard-map.ts";
-import { hasFeature } from "../../core/kernel/features.ts";
 import { type Home, homeOf, isInside } from "../../core/metadata/homes.ts";
+import { hasFeature } from "../../kernel/features.ts";
 import { sleep } from "../../runtime/async/sleep.ts";
 import type { Semaphore } from "../../storage/mutex.ts";
 import type { Context } from "../context.ts";

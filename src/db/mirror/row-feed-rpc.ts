@@ -1,7 +1,7 @@
 import { z } from "zod";
 import { decodeRow, encodePartialRow } from "../../../crdt/index.ts";
 import type { Shard } from "../../cluster/placement/shard-map.ts";
-import { EMPTY_BYTES, fromUtf8, Reader, utf8, Writer } from "../../core/kernel/bytes.ts";
+import { EMPTY_BYTES, fromUtf8, Reader, utf8, Writer } from "../../kernel/bytes.ts";
 import { ignoreTransient, isTransient, Unavailable } from "../../replica/api.ts";
 import type { Channel, Message } from "../../runtime/transport/channels.ts";
 import { count, parseBody, text } from "../../runtime/transport/frames.ts";

@@ -1,6 +1,6 @@
 import { z } from "zod";
-import { copyBytes, EMPTY_BYTES } from "../../core/kernel/bytes.ts";
 import { homeOf, isInside } from "../../core/metadata/homes.ts";
+import { copyBytes, EMPTY_BYTES } from "../../kernel/bytes.ts";
 import { ignoreTransient } from "../../replica/api.ts";
 import { within } from "../../runtime/async/timeout.ts";
 import type { Channel } from "../../runtime/transport/channels.ts";

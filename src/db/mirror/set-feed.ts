@@ -1,4 +1,4 @@
-import { ProblemError } from "../../core/kernel/problem-error.ts";
+import { ProblemError } from "../../kernel/problem-error.ts";
 import type { OpenSetFeed, SetFeed } from "../../security/auth/memberships.ts";
 import { mustBeReadable } from "../consistency/readiness.ts";
 import { problemOf } from "../problems.ts";

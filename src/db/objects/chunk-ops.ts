@@ -1,5 +1,5 @@
 import { z } from "zod";
-import { fromUtf8 } from "../../core/kernel/bytes.ts";
+import { fromUtf8 } from "../../kernel/bytes.ts";
 import { parseBody } from "../../runtime/transport/frames.ts";
 import { LinkError } from "../../runtime/transport/link.ts";
 import { BLOB_NAME } from "../../storage/blobs/blob-store.ts";

@@ -1,4 +1,4 @@
-import { concatBytes, EMPTY_BYTES, fromBase64, toBase64 } from "../../core/kernel/bytes.ts";
+import { concatBytes, EMPTY_BYTES, fromBase64, toBase64 } from "../../kernel/bytes.ts";
 import { Unavailable } from "../../replica/api.ts";
 import { AT_ONCE } from "../../replica/chunks/fetch.ts";
 import { nextTurn } from "../../runtime/async/sleep.ts";

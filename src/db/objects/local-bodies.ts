@@ -1,4 +1,4 @@
-import { present } from "../../core/kernel/assert.ts";
+import { present } from "../../kernel/assert.ts";
 import type { Level, PartitionSeen } from "../../replica/api.ts";
 import type { Chunks } from "../../replica/chunks/chunks.ts";
 import type { Body } from "../../storage/blobs/manifest.ts";

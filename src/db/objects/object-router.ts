@@ -1,7 +1,7 @@
 import { allShards, EVERYWHERE, hashTagOf } from "../../cluster/placement/shard-map.ts";
-import { hasFeature } from "../../core/kernel/features.ts";
 import { nameOfHome } from "../../core/metadata/generations.ts";
 import { homeOf } from "../../core/metadata/homes.ts";
+import { hasFeature } from "../../kernel/features.ts";
 import { sleep } from "../../runtime/async/sleep.ts";
 import type { RowKey } from "../../storage/store.ts";
 import { mustBeReadable } from "../consistency/readiness.ts";

@@ -1,11 +1,11 @@
 import { z } from "zod";
 import type { Placement } from "../../cluster/placement/placement.ts";
 import { allShards, EVERYWHERE, holdersOf, type Shard } from "../../cluster/placement/shard-map.ts";
-import { compareText } from "../../core/kernel/bytes.ts";
 import { nameOfHome } from "../../core/metadata/generations.ts";
 import { homeOf } from "../../core/metadata/homes.ts";
 import { generationsOf } from "../../core/metadata/resharding.ts";
 import type { ControlState } from "../../core/metadata/state.ts";
+import { compareText } from "../../kernel/bytes.ts";
 import type { ReplicaApi } from "../../replica/api.ts";
 import { parseBody } from "../../runtime/transport/frames.ts";
 import { LinkError } from "../../runtime/transport/link.ts";

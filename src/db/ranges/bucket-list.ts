@@ -1,10 +1,10 @@
 import { shardsOfBucket } from "../../cluster/placement/shard-map.ts";
-import { compareText } from "../../core/kernel/bytes.ts";
-import { ProblemError } from "../../core/kernel/problem-error.ts";
 import { dropOf } from "../../core/metadata/drops.ts";
 import { nameOfHome } from "../../core/metadata/generations.ts";
 import { EVERYWHERE_NAME, homeOf } from "../../core/metadata/homes.ts";
 import type { ControlState } from "../../core/metadata/state.ts";
+import { compareText } from "../../kernel/bytes.ts";
+import { ProblemError } from "../../kernel/problem-error.ts";
 import type { Context } from "../context.ts";
 import type { Router } from "../router/router.ts";
 import { countEverywhere, countWholeBuckets } from "./bucket-counts.ts";

@@ -1,7 +1,7 @@
 import { ENGINES } from "../../../crdt/index.ts";
 import { documentIn } from "../../core/conflicts/projection.ts";
-import { InputError } from "../../core/kernel/assert.ts";
-import { EMPTY_BYTES } from "../../core/kernel/bytes.ts";
+import { InputError } from "../../kernel/assert.ts";
+import { EMPTY_BYTES } from "../../kernel/bytes.ts";
 import { Unavailable, type WriteResult } from "../../replica/api.ts";
 import type { Editor } from "../../replica/documents/edits.ts";
 import { inspectDocument } from "../../replica/documents/inspect.ts";

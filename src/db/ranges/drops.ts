@@ -1,12 +1,12 @@
 import type { DropSurvey } from "../../cluster/placement/buckets/drops.ts";
-import { hasFeature } from "../../core/kernel/features.ts";
-import { ProblemError } from "../../core/kernel/problem-error.ts";
 import { isEncrypted } from "../../core/metadata/default-key.ts";
 import { withoutExemption } from "../../core/metadata/default-key-commands.ts";
 import { hasPlace, isExpired } from "../../core/metadata/dropped-keys.ts";
 import { type Drop, dropOf, type EndedDrop } from "../../core/metadata/drops.ts";
 import { presentSchema } from "../../core/metadata/record-schemas.ts";
 import { type ControlState, sorted } from "../../core/metadata/state.ts";
+import { hasFeature } from "../../kernel/features.ts";
+import { ProblemError } from "../../kernel/problem-error.ts";
 import { type LocalShard, stateOf } from "../local-shard.ts";
 import type { View } from "../values/json.ts";
 import { rfc3339 } from "../values/rfc3339.ts";

@@ -1,7 +1,7 @@
 import type { z } from "zod";
 import type { Shard } from "../../cluster/placement/shard-map.ts";
-import { utf8 } from "../../core/kernel/bytes.ts";
-import { ProblemError } from "../../core/kernel/problem-error.ts";
+import { utf8 } from "../../kernel/bytes.ts";
+import { ProblemError } from "../../kernel/problem-error.ts";
 import type { ScanResult } from "../../replica/api.ts";
 import { scanning } from "../../security/auth/covered-keys.ts";
 import type { RowKey } from "../../storage/store.ts";

@@ -1,4 +1,4 @@
-import { ProblemError } from "../../core/kernel/problem-error.ts";
+import { ProblemError } from "../../kernel/problem-error.ts";
 import { Unavailable, type WriteResult } from "../../replica/api.ts";
 import { defaultLevelOf } from "../consistency/default-level.ts";
 import { isCounting, usualLevel } from "../consistency/levels.ts";

@@ -1,9 +1,9 @@
 import type { Op } from "../../../crdt/index.ts";
 import { BRINGS_VALUES, samePath } from "../../../crdt/index.ts";
 import type { Policies } from "../../core/conflicts/policy.ts";
-import { InputError, present } from "../../core/kernel/assert.ts";
-import { toBase64 } from "../../core/kernel/bytes.ts";
-import { type AtLevel, hasFeature } from "../../core/kernel/features.ts";
+import { InputError, present } from "../../kernel/assert.ts";
+import { toBase64 } from "../../kernel/bytes.ts";
+import { type AtLevel, hasFeature } from "../../kernel/features.ts";
 import { isObject, type JsonObject, member } from "../values/json.ts";
 import { type ImportedLifetime, type ImportedRecord, recordFrom } from "../values/record-line.ts";
 import { parseExpiresMs } from "../values/ttl.ts";

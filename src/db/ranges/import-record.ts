@@ -9,8 +9,8 @@ import {
   planWrite,
 } from "../../../crdt/index.ts";
 import { conflictsOf } from "../../core/conflicts/conflict.ts";
-import { InputError } from "../../core/kernel/assert.ts";
-import type { ActorId } from "../../core/kernel/ids.ts";
+import { InputError } from "../../kernel/assert.ts";
+import type { ActorId } from "../../kernel/ids.ts";
 import type { ClientWrite, Judge, ReplicaApi, WriteResult } from "../../replica/api.ts";
 import type { Limits } from "../../runtime/config/types.ts";
 import { isObject, member } from "../values/json.ts";

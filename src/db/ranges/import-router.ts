@@ -1,10 +1,10 @@
 import { z } from "zod";
 import { Moved } from "../../cluster/placement/rpc/shard-rpc.ts";
 import { EVERYWHERE, type Shard } from "../../cluster/placement/shard-map.ts";
-import { InputError, present } from "../../core/kernel/assert.ts";
-import { Reader, Writer } from "../../core/kernel/bytes.ts";
-import { ProblemError } from "../../core/kernel/problem-error.ts";
 import type { ControlState } from "../../core/metadata/state.ts";
+import { InputError, present } from "../../kernel/assert.ts";
+import { Reader, Writer } from "../../kernel/bytes.ts";
+import { ProblemError } from "../../kernel/problem-error.ts";
 import { Unavailable } from "../../replica/types/unavailable.ts";
 import { sleep } from "../../runtime/async/sleep.ts";
 import { UNREAD_BYTES_MAX } from "../../runtime/transport/channels.ts";

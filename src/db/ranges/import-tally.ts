@@ -1,6 +1,6 @@
-import type { InputError } from "../../core/kernel/assert.ts";
-import { ownText } from "../../core/kernel/bytes.ts";
-import { ProblemError } from "../../core/kernel/problem-error.ts";
+import type { InputError } from "../../kernel/assert.ts";
+import { ownText } from "../../kernel/bytes.ts";
+import { ProblemError } from "../../kernel/problem-error.ts";
 
 const ERRORS_KEPT = 100;
 const DETAIL_CHARS = 1_000;

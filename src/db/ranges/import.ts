@@ -1,4 +1,4 @@
-import { InputError } from "../../core/kernel/assert.ts";
+import { InputError } from "../../kernel/assert.ts";
 import type { Context } from "../context.ts";
 import type { Router } from "../router/router.ts";
 import { ImportRouter } from "./import-router.ts";

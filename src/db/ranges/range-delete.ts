@@ -1,8 +1,8 @@
 import { z } from "zod";
 import { EVERYWHERE, holdersOf, type Shard } from "../../cluster/placement/shard-map.ts";
-import { present } from "../../core/kernel/assert.ts";
-import { toHex } from "../../core/kernel/bytes.ts";
-import { ProblemError } from "../../core/kernel/problem-error.ts";
+import { present } from "../../kernel/assert.ts";
+import { toHex } from "../../kernel/bytes.ts";
+import { ProblemError } from "../../kernel/problem-error.ts";
 import { noteAct } from "../audit.ts";
 import { defaultLevelOf } from "../consistency/default-level.ts";
 import { mustBeReadable } from "../consistency/readiness.ts";

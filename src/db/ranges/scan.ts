@@ -1,7 +1,7 @@
 import { z } from "zod";
 import { EVERYWHERE, type Shard } from "../../cluster/placement/shard-map.ts";
-import { MAX_CHARACTER } from "../../core/kernel/max-character.ts";
-import { ProblemError } from "../../core/kernel/problem-error.ts";
+import { MAX_CHARACTER } from "../../kernel/max-character.ts";
+import { ProblemError } from "../../kernel/problem-error.ts";
 import type { ReplicaApi } from "../../replica/api.ts";
 import type { Page, PartitionSeen } from "../../replica/types/records.ts";
 import { parseBody } from "../../runtime/transport/frames.ts";

@@ -1,7 +1,7 @@
 import type { Row } from "../../../crdt/index.ts";
-import { InputError, InternalError, present } from "../../core/kernel/assert.ts";
-import { fromUtf8 } from "../../core/kernel/bytes.ts";
-import { NOT_UTF8 } from "../../core/kernel/text-encoding.ts";
+import { InputError, InternalError, present } from "../../kernel/assert.ts";
+import { fromUtf8 } from "../../kernel/bytes.ts";
+import { NOT_UTF8 } from "../../kernel/text-encoding.ts";
 import { RefusedItem, type ReplicaApi, type WriteResult } from "../../replica/api.ts";
 import type { ClientWrite } from "../../replica/types/records.ts";
 import { Unavailable } from "../../replica/types/unavailable.ts";

@@ -1,6 +1,6 @@
 import { EVERYWHERE, type Shard } from "../../cluster/placement/shard-map.ts";
-import { ProblemError } from "../../core/kernel/problem-error.ts";
 import type { ControlState } from "../../core/metadata/state.ts";
+import { ProblemError } from "../../kernel/problem-error.ts";
 import { Unavailable } from "../../replica/types/unavailable.ts";
 import type { Context } from "../context.ts";
 import { type LocalShard, livesHere } from "../local-shard.ts";

@@ -1,6 +1,6 @@
 import type { Dot } from "../../../crdt/index.ts";
 import { dotKey, EMPTY_ROW, namedAmong, type Row } from "../../../crdt/index.ts";
-import type { ProblemError } from "../../core/kernel/problem-error.ts";
+import type { ProblemError } from "../../kernel/problem-error.ts";
 import type { ClientWrite, WriteResult } from "../../replica/api.ts";
 import type { RowKey } from "../../storage/store.ts";
 import { durableAtOnce, durableText, holdersText, notMet, waitsFor } from "../consistency/durability.ts";

@@ -1,7 +1,7 @@
 import { Moved } from "../../cluster/placement/rpc/shard-rpc.ts";
 import { EVERYWHERE, type Shard } from "../../cluster/placement/shard-map.ts";
-import { InputError, present } from "../../core/kernel/assert.ts";
-import type { ProblemError } from "../../core/kernel/problem-error.ts";
+import { InputError, present } from "../../kernel/assert.ts";
+import type { ProblemError } from "../../kernel/problem-error.ts";
 import type { PartitionSeen } from "../../replica/api.ts";
 import { durabilityStatusOf, notMet, notMetAt } from "../consistency/durability.ts";
 import { sessionAfter, sessionOf, sessionPart } from "../consistency/session.ts";

@@ -1,9 +1,9 @@
 import type { Op } from "../../../crdt/index.ts";
 import type { Shown } from "../../core/conflicts/projection.ts";
-import { InputError, present } from "../../core/kernel/assert.ts";
-import { utf8Length } from "../../core/kernel/bytes.ts";
-import { requireFeature } from "../../core/kernel/features.ts";
-import { ProblemError } from "../../core/kernel/problem-error.ts";
+import { InputError, present } from "../../kernel/assert.ts";
+import { utf8Length } from "../../kernel/bytes.ts";
+import { requireFeature } from "../../kernel/features.ts";
+import { ProblemError } from "../../kernel/problem-error.ts";
 import type { ClientWrite, PartitionSeen, WriteResult } from "../../replica/api.ts";
 import { RefusedItem, Unavailable } from "../../replica/api.ts";
 import type { RowKey } from "../../storage/store.ts";

@@ -1,8 +1,8 @@
 import { z } from "zod";
 import { decodeRow, ENGINES, encodePartialRow, type Op } from "../../../crdt/index.ts";
 import type { Shard } from "../../cluster/placement/shard-map.ts";
-import { fromBase64Url, toBase64Url } from "../../core/kernel/bytes.ts";
-import { isPreferred } from "../../core/kernel/prefer-header.ts";
+import { fromBase64Url, toBase64Url } from "../../kernel/bytes.ts";
+import { isPreferred } from "../../kernel/prefer-header.ts";
 import type { PartitionSeen } from "../../replica/api.ts";
 import { parseBody } from "../../runtime/transport/frames.ts";
 import type { RowKey } from "../../storage/store.ts";

@@ -1,7 +1,7 @@
 import { shardIn } from "../../cluster/placement/shard-map.ts";
-import { ProblemError } from "../../core/kernel/problem-error.ts";
 import { namesOfHomes } from "../../core/metadata/generations.ts";
 import { homeNamed } from "../../core/metadata/resharding.ts";
+import { ProblemError } from "../../kernel/problem-error.ts";
 import { Unavailable } from "../../replica/api.ts";
 import type { RowKey } from "../../storage/store.ts";
 import type { LocalShard } from "../local-shard.ts";

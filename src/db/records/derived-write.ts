@@ -1,4 +1,4 @@
-import { InputError } from "../../core/kernel/assert.ts";
+import { InputError } from "../../kernel/assert.ts";
 import type { ClientWrite, WriteResult } from "../../replica/api.ts";
 import type { RowKey } from "../../storage/store.ts";
 import type { Context } from "../context.ts";

@@ -1,8 +1,8 @@
 import { hashKey } from "../../../crdt/index.ts";
-import { InputError } from "../../core/kernel/assert.ts";
-import { toBase64Url } from "../../core/kernel/bytes.ts";
-import { marksOfDevice } from "../../core/kernel/device-mark-keys.ts";
-import { requireFeature } from "../../core/kernel/features.ts";
+import { InputError } from "../../kernel/assert.ts";
+import { toBase64Url } from "../../kernel/bytes.ts";
+import { marksOfDevice } from "../../kernel/device-mark-keys.ts";
+import { requireFeature } from "../../kernel/features.ts";
 import type { Context } from "../context.ts";
 import type { LocalShard } from "../local-shard.ts";
 

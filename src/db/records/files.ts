@@ -1,7 +1,7 @@
 import type { Shown } from "../../core/conflicts/projection.ts";
-import { InputError } from "../../core/kernel/assert.ts";
-import { concatBytes, toBase64Url, toHex } from "../../core/kernel/bytes.ts";
-import { hasFeature, requireFeature } from "../../core/kernel/features.ts";
+import { InputError } from "../../kernel/assert.ts";
+import { concatBytes, toBase64Url, toHex } from "../../kernel/bytes.ts";
+import { hasFeature, requireFeature } from "../../kernel/features.ts";
 import type { RowKey } from "../../storage/store.ts";
 import type { Context } from "../context.ts";
 import { digestOfParts, filesIn } from "../files/attach.ts";

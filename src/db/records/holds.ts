@@ -1,8 +1,8 @@
 import type { Row } from "../../../crdt/index.ts";
 import { dotKey, hasCounterOf } from "../../../crdt/index.ts";
-import { InputError } from "../../core/kernel/assert.ts";
-import { toHex } from "../../core/kernel/bytes.ts";
-import { hasFeature, requireFeature } from "../../core/kernel/features.ts";
+import { InputError } from "../../kernel/assert.ts";
+import { toHex } from "../../kernel/bytes.ts";
+import { hasFeature, requireFeature } from "../../kernel/features.ts";
 import { type ClientWrite, type ReadResult, RefusedItem, Unavailable, type WriteResult } from "../../replica/api.ts";
 import { ending, firstShare, type Hold, holdsIn, isKept, taking } from "../../replica/escrow/hold.ts";
 import type { RowKey } from "../../storage/store.ts";

@@ -1,9 +1,9 @@
 import { z } from "zod";
 import type { Op, Row } from "../../../crdt/index.ts";
-import { InputError } from "../../core/kernel/assert.ts";
-import { toHex, utf8 } from "../../core/kernel/bytes.ts";
-import { hasFeature } from "../../core/kernel/features.ts";
-import { ProblemError } from "../../core/kernel/problem-error.ts";
+import { InputError } from "../../kernel/assert.ts";
+import { toHex, utf8 } from "../../kernel/bytes.ts";
+import { hasFeature } from "../../kernel/features.ts";
+import { ProblemError } from "../../kernel/problem-error.ts";
 import type { ClientWrite } from "../../replica/api.ts";
 import { Unavailable } from "../../replica/api.ts";
 import { otherBody } from "../../replica/idempotency/deduplication.ts";

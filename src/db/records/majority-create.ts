@@ -1,6 +1,6 @@
-import { present } from "../../core/kernel/assert.ts";
-import { hasFeature } from "../../core/kernel/features.ts";
-import { ProblemError } from "../../core/kernel/problem-error.ts";
+import { present } from "../../kernel/assert.ts";
+import { hasFeature } from "../../kernel/features.ts";
+import { ProblemError } from "../../kernel/problem-error.ts";
 import { RESERVATION_LEASE_MS, type Reservation, Unavailable, type WriteResult } from "../../replica/api.ts";
 import { sleep } from "../../runtime/async/sleep.ts";
 import type { RowKey } from "../../storage/store.ts";

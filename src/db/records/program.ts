@@ -1,6 +1,6 @@
 import { EMPTY_ROW } from "../../../crdt/index.ts";
-import { InputError } from "../../core/kernel/assert.ts";
-import { requireFeature } from "../../core/kernel/features.ts";
+import { InputError } from "../../kernel/assert.ts";
+import { requireFeature } from "../../kernel/features.ts";
 import { type ProgramRows, Unavailable } from "../../replica/api.ts";
 import { countSetupSteps } from "../../runtime/async/counted-work.ts";
 import type { RowKey } from "../../storage/store.ts";

@@ -1,7 +1,7 @@
 import { z } from "zod";
 import { EVERYWHERE, shardNumbered } from "../../cluster/placement/shard-map.ts";
-import { present } from "../../core/kernel/assert.ts";
-import { ProblemError } from "../../core/kernel/problem-error.ts";
+import { present } from "../../kernel/assert.ts";
+import { ProblemError } from "../../kernel/problem-error.ts";
 import { parseBody } from "../../runtime/transport/frames.ts";
 import type { DurabilityStatus } from "../consistency/durability.ts";
 import { durabilityStatusOf } from "../consistency/durability.ts";

@@ -1,6 +1,6 @@
 import type { Shard } from "../../cluster/placement/shard-map.ts";
-import { LruMap } from "../../core/kernel/lru-map.ts";
-import { sizesOf } from "../../core/kernel/memory-sizes.ts";
+import { LruMap } from "../../kernel/lru-map.ts";
+import { sizesOf } from "../../kernel/memory-sizes.ts";
 import type { RowKey } from "../../storage/store.ts";
 import { isReadable, mustBeReadable } from "../consistency/readiness.ts";
 import type { Context } from "../context.ts";

@@ -1,10 +1,10 @@
 import { type BackOp, type Dot, dotKey, EMPTY_ROW, type Op, VersionVector } from "../../../crdt/index.ts";
 import { isSettled } from "../../core/conflicts/settled.ts";
-import { InputError } from "../../core/kernel/assert.ts";
-import { Reader } from "../../core/kernel/bytes.ts";
-import { requireFeature } from "../../core/kernel/features.ts";
-import { ProblemError } from "../../core/kernel/problem-error.ts";
 import { ENDED_MOVES_MAX, type EndedMove } from "../../core/metadata/moves.ts";
+import { InputError } from "../../kernel/assert.ts";
+import { Reader } from "../../kernel/bytes.ts";
+import { requireFeature } from "../../kernel/features.ts";
+import { ProblemError } from "../../kernel/problem-error.ts";
 import type { ClientWrite, PartitionSeen, WriteResult } from "../../replica/api.ts";
 import { covers, rangesFingerprint } from "../../security/auth/covered-keys.ts";
 import type { Principal } from "../../security/auth/principal.ts";

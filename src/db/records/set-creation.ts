@@ -1,6 +1,6 @@
-import { ProblemError } from "../../core/kernel/problem-error.ts";
 import { partsOfPattern, setSegmentOf } from "../../core/metadata/key-patterns.ts";
 import type { ControlState } from "../../core/metadata/state.ts";
+import { ProblemError } from "../../kernel/problem-error.ts";
 import type { ClientWrite, Judge } from "../../replica/api.ts";
 import { EVERYBODY, type Principal } from "../../security/auth/principal.ts";
 import type { RowKey } from "../../storage/store.ts";

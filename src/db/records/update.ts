@@ -1,8 +1,8 @@
 import type { Op, Row } from "../../../crdt/index.ts";
 import type { Policy } from "../../core/conflicts/policy.ts";
 import { type Expiring, shownExpiryOf } from "../../core/conflicts/shown-expiry.ts";
-import { present } from "../../core/kernel/assert.ts";
-import { requireFeature } from "../../core/kernel/features.ts";
+import { present } from "../../kernel/assert.ts";
+import { requireFeature } from "../../kernel/features.ts";
 import { type ClientWrite, type CurrentRecord, RefusedItem, type WriteResult } from "../../replica/api.ts";
 import { Semaphore } from "../../storage/mutex.ts";
 import type { RowKey } from "../../storage/store.ts";

@@ -3,7 +3,7 @@ import { dotKey, register } from "../../../crdt/index.ts";
 import type { Conflict } from "../../core/conflicts/conflict.ts";
 import { LWW } from "../../core/conflicts/policy.ts";
 import { cellsOf, nameOfType, placeOf, projectSlot } from "../../core/conflicts/projection.ts";
-import { nodeOfActor } from "../../core/kernel/ids.ts";
+import { nodeOfActor } from "../../kernel/ids.ts";
 import type { RowKey } from "../../storage/store.ts";
 import type { LocalShard } from "../local-shard.ts";
 import type { View } from "../values/json.ts";

@@ -1,5 +1,5 @@
 import type { IdempotencyKey, Op, Row } from "../../../crdt/index.ts";
-import { InputError } from "../../core/kernel/assert.ts";
+import { InputError } from "../../kernel/assert.ts";
 import type { ClientWrite, PartitionSeen } from "../../replica/api.ts";
 import { holdsIn, isKept } from "../../replica/escrow/hold.ts";
 import type { RowKey } from "../../storage/store.ts";

@@ -1,6 +1,6 @@
 import type { DotKey, Op, Row } from "../../../crdt/index.ts";
-import { InputError } from "../../core/kernel/assert.ts";
-import { failedWith, type Span } from "../../core/kernel/span.ts";
+import { InputError } from "../../kernel/assert.ts";
+import { failedWith, type Span } from "../../kernel/span.ts";
 import type { ClientWrite, WriteResult } from "../../replica/api.ts";
 import { Unavailable } from "../../replica/api.ts";
 import type { RowKey } from "../../storage/store.ts";

@@ -1,12 +1,12 @@
 import { Moved } from "../../cluster/placement/rpc/shard-rpc.ts";
 import { EVERYWHERE, type Shard, shardsOfBucket } from "../../cluster/placement/shard-map.ts";
-import { InputError, present } from "../../core/kernel/assert.ts";
-import { fromBase64Url, Reader, toBase64Url, Writer } from "../../core/kernel/bytes.ts";
-import { mayHaveHashTags, taggedSlotOf } from "../../core/kernel/hash-tags.ts";
-import { ProblemError } from "../../core/kernel/problem-error.ts";
 import { nameOfHome } from "../../core/metadata/generations.ts";
 import { homeOf, isInside } from "../../core/metadata/homes.ts";
 import type { ControlState } from "../../core/metadata/state.ts";
+import { InputError, present } from "../../kernel/assert.ts";
+import { fromBase64Url, Reader, toBase64Url, Writer } from "../../kernel/bytes.ts";
+import { mayHaveHashTags, taggedSlotOf } from "../../kernel/hash-tags.ts";
+import { ProblemError } from "../../kernel/problem-error.ts";
 import { type PartitionSeen, Unavailable } from "../../replica/api.ts";
 import { sleep } from "../../runtime/async/sleep.ts";
 import { problemOf } from "../problems.ts";

@@ -1,9 +1,9 @@
 import { VersionVector } from "../../../crdt/index.ts";
 import { EVERYWHERE, type Shard, shardNumbered } from "../../cluster/placement/shard-map.ts";
 import type { HeldShard } from "../../cluster/placement/shards/held-shard.ts";
-import { InputError, present } from "../../core/kernel/assert.ts";
-import { EMPTY_BYTES, Reader, Writer } from "../../core/kernel/bytes.ts";
-import { LruMap } from "../../core/kernel/lru-map.ts";
+import { InputError, present } from "../../kernel/assert.ts";
+import { EMPTY_BYTES, Reader, Writer } from "../../kernel/bytes.ts";
+import { LruMap } from "../../kernel/lru-map.ts";
 import { isSummary, levelOf, type PartitionSeen, randomOfActor, Unavailable } from "../../replica/api.ts";
 import { within } from "../../runtime/async/timeout.ts";
 import { LinkError } from "../../runtime/transport/link.ts";

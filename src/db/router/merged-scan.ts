@@ -1,4 +1,4 @@
-import { MAX_CHARACTER } from "../../core/kernel/max-character.ts";
+import { MAX_CHARACTER } from "../../kernel/max-character.ts";
 import { compareUtf8 } from "../../storage/key-order.ts";
 
 // Pure: merges the sorted scans of many shards into one sorted scan.

@@ -1,5 +1,5 @@
 import { EVERYWHERE, type Shard } from "../../cluster/placement/shard-map.ts";
-import { requireFeature } from "../../core/kernel/features.ts";
+import { requireFeature } from "../../kernel/features.ts";
 import type { RowKey } from "../../storage/store.ts";
 import type { Context } from "../context.ts";
 import { checkBucket, checkKey } from "../keys.ts";

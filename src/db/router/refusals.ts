@@ -1,5 +1,5 @@
 import { z } from "zod";
-import { fromUtf8, utf8 } from "../../core/kernel/bytes.ts";
+import { fromUtf8, utf8 } from "../../kernel/bytes.ts";
 import type { Message } from "../../runtime/transport/channels.ts";
 import { problemOf } from "../problems.ts";
 

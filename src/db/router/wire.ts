@@ -1,7 +1,7 @@
 import { z } from "zod";
-import { EMPTY_BYTES, fromUtf8, utf8 } from "../../core/kernel/bytes.ts";
-import { retryAgeMsIn } from "../../core/kernel/prefer-header.ts";
-import { ProblemError } from "../../core/kernel/problem-error.ts";
+import { EMPTY_BYTES, fromUtf8, utf8 } from "../../kernel/bytes.ts";
+import { retryAgeMsIn } from "../../kernel/prefer-header.ts";
+import { ProblemError } from "../../kernel/problem-error.ts";
 import type { Channel, Message } from "../../runtime/transport/channels.ts";
 import { parseBody } from "../../runtime/transport/frames.ts";
 import { LinkError } from "../../runtime/transport/link.ts";

@@ -1,6 +1,6 @@
 import { z } from "zod";
 import { dotKey, parseDotKey } from "../../../crdt/index.ts";
-import { fromBase64Url, toBase64Url } from "../../core/kernel/bytes.ts";
+import { fromBase64Url, toBase64Url } from "../../kernel/bytes.ts";
 import type { RowKey } from "../../storage/store.ts";
 import type { SeenDots } from "./rows.ts";
 

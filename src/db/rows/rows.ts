@@ -1,9 +1,9 @@
 import type { Cell, Dot, Row } from "../../../crdt/index.ts";
 import { Moved } from "../../cluster/placement/rpc/shard-rpc.ts";
-import { hasFeature } from "../../core/kernel/features.ts";
-import { MAX_CHARACTER } from "../../core/kernel/max-character.ts";
-import { ProblemError } from "../../core/kernel/problem-error.ts";
 import { homeOf } from "../../core/metadata/homes.ts";
+import { hasFeature } from "../../kernel/features.ts";
+import { MAX_CHARACTER } from "../../kernel/max-character.ts";
+import { ProblemError } from "../../kernel/problem-error.ts";
 import type { PartitionSeen } from "../../replica/api.ts";
 import {
   type ClientWrite,

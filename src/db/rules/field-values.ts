@@ -1,8 +1,8 @@
 import type { Cell, RegisterContent, Row } from "../../../crdt/index.ts";
 import { bounded, counter, dotKey, slotTypeOf, startsWith } from "../../../crdt/index.ts";
 import { compareNumbers, elementsOf, isNumber, jsonOf, membersOf, objectOf } from "../../core/conflicts/json-text.ts";
-import { compareText, toBase64Url } from "../../core/kernel/bytes.ts";
-import { isJsonType } from "../../core/kernel/content-types.ts";
+import { compareText, toBase64Url } from "../../kernel/bytes.ts";
+import { isJsonType } from "../../kernel/content-types.ts";
 import { forReaders } from "../values/file-values.ts";
 import { toJson } from "../values/json.ts";
 import { type Content, contentView } from "../values/values.ts";

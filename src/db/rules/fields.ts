@@ -1,7 +1,7 @@
 import { type Cell, type Row, startsWith } from "../../../crdt/index.ts";
-import { ProblemError } from "../../core/kernel/problem-error.ts";
-import { COUNT_PREFIX } from "../../core/kernel/redis-fields.ts";
 import { UNCHANGED } from "../../core/metadata/field-rules.ts";
+import { ProblemError } from "../../kernel/problem-error.ts";
+import { COUNT_PREFIX } from "../../kernel/redis-fields.ts";
 import type { FilledField } from "../../security/auth/key-rules.ts";
 import type { WriteRule } from "../../security/auth/principal.ts";
 import { type ReadMembers, valuesAt } from "./field-values.ts";

@@ -1,4 +1,4 @@
-import { InputError } from "../../core/kernel/assert.ts";
+import { InputError } from "../../kernel/assert.ts";
 import { isObject, type JsonObject } from "../values/json.ts";
 import { type Ajv, loadAjv, type Options, type ValidateFunction } from "./ajv.ts";
 import { removeAnnotations } from "./annotations.ts";

@@ -1,5 +1,5 @@
 import { compareNumbers, decimalOf } from "../../core/conflicts/json-text.ts";
-import { compareText } from "../../core/kernel/bytes.ts";
+import { compareText } from "../../kernel/bytes.ts";
 import { isObject, parseJson } from "../values/json.ts";
 import { spend } from "./budget.ts";
 

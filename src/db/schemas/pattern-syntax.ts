@@ -1,4 +1,4 @@
-import { InputError } from "../../core/kernel/assert.ts";
+import { InputError } from "../../kernel/assert.ts";
 
 // Parses the regular expressions of schemas: JavaScript's with the flag `u`, without backreferences.
 

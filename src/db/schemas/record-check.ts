@@ -1,6 +1,6 @@
 import type { Shown } from "../../core/conflicts/projection.ts";
-import { InputError } from "../../core/kernel/assert.ts";
-import { isJsonType } from "../../core/kernel/content-types.ts";
+import { InputError } from "../../kernel/assert.ts";
+import { isJsonType } from "../../kernel/content-types.ts";
 import { countSetupSteps, countSteps } from "../../runtime/async/counted-work.ts";
 import { asReference } from "../values/file-values.ts";
 import { isObject, jsonText, parseJson, RawJson, toJson } from "../values/json.ts";

@@ -1,7 +1,7 @@
 import type { Shown } from "../../core/conflicts/projection.ts";
-import { ProblemError } from "../../core/kernel/problem-error.ts";
 import { presentSchema, type RecordSchema } from "../../core/metadata/record-schemas.ts";
 import { type ControlState, placeOfPolicy } from "../../core/metadata/state.ts";
+import { ProblemError } from "../../kernel/problem-error.ts";
 import type { RowKey } from "../../storage/store.ts";
 import { type RecordCheck, recordCheckOf } from "./record-check.ts";
 import { violationText } from "./violation.ts";

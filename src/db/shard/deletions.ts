@@ -1,6 +1,6 @@
 import type { VersionVector } from "../../../crdt/index.ts";
-import { toHex } from "../../core/kernel/bytes.ts";
-import { ProblemError } from "../../core/kernel/problem-error.ts";
+import { toHex } from "../../kernel/bytes.ts";
+import { ProblemError } from "../../kernel/problem-error.ts";
 import type { ClientWrite, PartitionSeen, ReplicaApi, WriteResult } from "../../replica/api.ts";
 import { StoreFailedError, Unavailable } from "../../replica/api.ts";
 import { HoldsPlaces } from "../../replica/escrow/hold.ts";

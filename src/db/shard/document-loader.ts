@@ -1,8 +1,8 @@
 import { ENGINES, isDocument } from "../../../crdt/index.ts";
-import { InputError } from "../../core/kernel/assert.ts";
-import { LruMap } from "../../core/kernel/lru-map.ts";
-import { sizesOf } from "../../core/kernel/memory-sizes.ts";
-import { ProblemError } from "../../core/kernel/problem-error.ts";
+import { InputError } from "../../kernel/assert.ts";
+import { LruMap } from "../../kernel/lru-map.ts";
+import { sizesOf } from "../../kernel/memory-sizes.ts";
+import { ProblemError } from "../../kernel/problem-error.ts";
 import type { ReadResult } from "../../replica/api.ts";
 import type { EngineName, OpenDocument } from "../../replica/documents/engine.ts";
 import { inspectDocument } from "../../replica/documents/inspect.ts";

@@ -1,5 +1,5 @@
-import { toBase64Url, utf8, Writer } from "../../core/kernel/bytes.ts";
-import type { Sha256 } from "../../core/kernel/hashing.ts";
+import { toBase64Url, utf8, Writer } from "../../kernel/bytes.ts";
+import type { Sha256 } from "../../kernel/hashing.ts";
 
 // The fingerprint of a request: a hash of its JSON, by which a node tells a retry from another request with the same idempotency key.
 //

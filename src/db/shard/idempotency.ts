@@ -1,11 +1,11 @@
 import type { IdempotencyKey } from "../../../crdt/index.ts";
 import { REQUEST_BODY_BYTES, REQUEST_ID_BYTES } from "../../../crdt/index.ts";
-import { InputError, present } from "../../core/kernel/assert.ts";
-import { toHex, Writer } from "../../core/kernel/bytes.ts";
-import type { Sha256 } from "../../core/kernel/hashing.ts";
-import { LruMap } from "../../core/kernel/lru-map.ts";
-import { type MemorySizes, sizesOf } from "../../core/kernel/memory-sizes.ts";
-import { ProblemError } from "../../core/kernel/problem-error.ts";
+import { InputError, present } from "../../kernel/assert.ts";
+import { toHex, Writer } from "../../kernel/bytes.ts";
+import type { Sha256 } from "../../kernel/hashing.ts";
+import { LruMap } from "../../kernel/lru-map.ts";
+import { type MemorySizes, sizesOf } from "../../kernel/memory-sizes.ts";
+import { ProblemError } from "../../kernel/problem-error.ts";
 import type { ClientWrite } from "../../replica/api.ts";
 import { otherBody } from "../../replica/idempotency/deduplication.ts";
 import type { Context } from "../context.ts";

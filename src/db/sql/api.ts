@@ -1,6 +1,6 @@
-import { InputError } from "../../core/kernel/assert.ts";
-import { ProblemError } from "../../core/kernel/problem-error.ts";
 import type { AgreedTable, Column } from "../../core/metadata/tables.ts";
+import { InputError } from "../../kernel/assert.ts";
+import { ProblemError } from "../../kernel/problem-error.ts";
 import type { StalenessBound } from "../../replica/api.ts";
 import type { Reads } from "./row-security.ts";
 

@@ -1,5 +1,5 @@
-import type { RuleRanges } from "../../core/kernel/key-ranges.ts";
 import type { AgreedTable } from "../../core/metadata/tables.ts";
+import type { RuleRanges } from "../../kernel/key-ranges.ts";
 import type { LiveRow, QueryResult, ResultColumn, RowChange, SqlValue } from "./api.ts";
 import type { TableRow } from "./rows.ts";
 

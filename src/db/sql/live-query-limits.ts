@@ -1,5 +1,5 @@
-import { InputError } from "../../core/kernel/assert.ts";
 import type { AgreedTable } from "../../core/metadata/tables.ts";
+import { InputError } from "../../kernel/assert.ts";
 import type { Query } from "./api.ts";
 import { sees } from "./row-security.ts";
 import { readStatement } from "./statement.ts";

@@ -1,5 +1,5 @@
-import { InputError } from "../../core/kernel/assert.ts";
-import { areSame } from "../../core/kernel/key-ranges.ts";
+import { InputError } from "../../kernel/assert.ts";
+import { areSame } from "../../kernel/key-ranges.ts";
 import type { ReplicaApi } from "../../replica/api.ts";
 import { Pace } from "../../runtime/async/pace.ts";
 import { pollUntil } from "../../runtime/async/timeout.ts";

@@ -1,4 +1,4 @@
-import { editDistance } from "../../core/kernel/edit-distance.ts";
+import { editDistance } from "../../kernel/edit-distance.ts";
 import { BLANK, type Statement, TOKENS } from "./statement.ts";
 
 // SQLite reads an unknown name in double quotes as a string, so the sum of a mistyped column would be 0. Released programs rely on that

@@ -1,5 +1,5 @@
-import { type RuleRanges, under } from "../../core/kernel/key-ranges.ts";
 import type { AgreedTable } from "../../core/metadata/tables.ts";
+import { type RuleRanges, under } from "../../kernel/key-ranges.ts";
 
 // Row-level security: which rows of tables a caller sees, by the keys that it may read.
 

@@ -1,4 +1,4 @@
-import { InputError } from "../../core/kernel/assert.ts";
+import { InputError } from "../../kernel/assert.ts";
 import type { SqlValue } from "./api.ts";
 
 // Tokenizes a client's SQL and binds its parameters, before SQLite sees it.

@@ -1,5 +1,5 @@
 import type { Policies } from "../../core/conflicts/policy.ts";
-import { ProblemError } from "../../core/kernel/problem-error.ts";
+import { ProblemError } from "../../kernel/problem-error.ts";
 import type { ExpiredKeys, ReplicaApi } from "../../replica/api.ts";
 import type { Env } from "../../runtime/env/env.ts";
 import type { RowKey } from "../../storage/store.ts";

@@ -1,9 +1,9 @@
 import type { Policies } from "../../core/conflicts/policy.ts";
-import { KeyIndex } from "../../core/kernel/key-index.ts";
-import type { RuleRanges } from "../../core/kernel/key-ranges.ts";
 import type { ControlState } from "../../core/metadata/state.ts";
 import { sorted } from "../../core/metadata/state.ts";
 import type { AgreedTable } from "../../core/metadata/tables.ts";
+import { KeyIndex } from "../../kernel/key-index.ts";
+import type { RuleRanges } from "../../kernel/key-ranges.ts";
 import type { ReplicaApi } from "../../replica/api.ts";
 import type { Env } from "../../runtime/env/env.ts";
 import { Mutex } from "../../storage/mutex.ts";

@@ -1,6 +1,6 @@
 import { VersionVector } from "../../../crdt/index.ts";
-import { InputError } from "../../core/kernel/assert.ts";
-import { fromBase64Url, toBase64Url } from "../../core/kernel/bytes.ts";
+import { InputError } from "../../kernel/assert.ts";
+import { fromBase64Url, toBase64Url } from "../../kernel/bytes.ts";
 import type { PartitionSeen } from "../../replica/api.ts";
 import type { StoredVectors, Watermark } from "./backend.ts";
 

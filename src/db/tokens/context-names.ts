@@ -13,8 +13,8 @@ import {
   type Row,
   rangesOfSums,
 } from "../../../crdt/index.ts";
-import type { Reader, Writer } from "../../core/kernel/bytes.ts";
-import { parseActorId } from "../../core/kernel/ids.ts";
+import type { Reader, Writer } from "../../kernel/bytes.ts";
+import { parseActorId } from "../../kernel/ids.ts";
 import { digestOfEarlier, latestSums, type SeenSums, sumsIn } from "../../replica/api.ts";
 
 // The names in a `Starling-Context`, from feature level 5 on. Most contexts need none, because the id of a value follows from its dot. A

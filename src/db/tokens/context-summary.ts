@@ -1,7 +1,7 @@
 import { lastDots, type Row, type VersionVector } from "../../../crdt/index.ts";
-import { InputError } from "../../core/kernel/assert.ts";
-import type { Reader, Writer } from "../../core/kernel/bytes.ts";
-import { type ActorId, startOfActor } from "../../core/kernel/ids.ts";
+import { InputError } from "../../kernel/assert.ts";
+import type { Reader, Writer } from "../../kernel/bytes.ts";
+import { type ActorId, startOfActor } from "../../kernel/ids.ts";
 import {
   type PartitionSeen,
   randomOfActor,

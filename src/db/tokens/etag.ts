@@ -1,8 +1,8 @@
 import { DIGEST_BYTES, type Digest, digestOfDots, type Row, rowDigest } from "../../../crdt/index.ts";
 import type { Policy } from "../../core/conflicts/policy.ts";
-import { InputError } from "../../core/kernel/assert.ts";
-import { utf8 } from "../../core/kernel/bytes.ts";
-import type { Sha256 } from "../../core/kernel/hashing.ts";
+import { InputError } from "../../kernel/assert.ts";
+import { utf8 } from "../../kernel/bytes.ts";
+import type { Sha256 } from "../../kernel/hashing.ts";
 import { revisionOf } from "./revision.ts";
 
 // Builds the ETags of records, and evaluates `If-Match` and `If-None-Match` against them.

@@ -1,8 +1,8 @@
 import { VersionVector } from "../../../crdt/index.ts";
-import { InputError } from "../../core/kernel/assert.ts";
-import { type Reader, utf8, Writer } from "../../core/kernel/bytes.ts";
-import { fnv1a } from "../../core/kernel/hashing.ts";
-import { parseActorId } from "../../core/kernel/ids.ts";
+import { InputError } from "../../kernel/assert.ts";
+import { type Reader, utf8, Writer } from "../../kernel/bytes.ts";
+import { fnv1a } from "../../kernel/hashing.ts";
+import { parseActorId } from "../../kernel/ids.ts";
 import {
   asOneWriter,
   type FeedPosition,

@@ -9,8 +9,8 @@ import {
   writeDots,
 } from "../../../crdt/index.ts";
 import { latest, originOf } from "../../core/conflicts/orderings.ts";
-import { compareText, Writer } from "../../core/kernel/bytes.ts";
-import { levelWith } from "../../core/kernel/features.ts";
+import { compareText, Writer } from "../../kernel/bytes.ts";
+import { levelWith } from "../../kernel/features.ts";
 
 // The revision of a record identifies what clients wrote to it. Its dots can't: nodes replace them when they transfer shares of a bounded
 // counter, and when they move a bucket. So a revision is computed from what these rewrites preserve: each value's timestamp, the dot of

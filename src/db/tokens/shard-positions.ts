@@ -1,6 +1,6 @@
 import { z } from "zod";
-import { equalBytes, Reader, utf8, Writer } from "../../core/kernel/bytes.ts";
-import { fnv1a, type Sha256 } from "../../core/kernel/hashing.ts";
+import { equalBytes, Reader, utf8, Writer } from "../../kernel/bytes.ts";
+import { fnv1a, type Sha256 } from "../../kernel/hashing.ts";
 import { dotsIn, type PartitionSeen, type VectorSummaries } from "../../replica/api.ts";
 import { bytes, count } from "../../runtime/transport/frames.ts";
 import type { FeedCheckpoint } from "./feed-token.ts";

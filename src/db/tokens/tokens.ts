@@ -11,11 +11,11 @@ import {
   writeDots,
   writeLiveDots,
 } from "../../../crdt/index.ts";
-import { InputError, present } from "../../core/kernel/assert.ts";
-import { EMPTY_BYTES, fromBase64Url, Reader, utf8, Writer } from "../../core/kernel/bytes.ts";
-import { hasFeature } from "../../core/kernel/features.ts";
-import type { Sha256 } from "../../core/kernel/hashing.ts";
-import { equalMacs, MAC_BYTES, Mac } from "../../core/kernel/mac.ts";
+import { InputError, present } from "../../kernel/assert.ts";
+import { EMPTY_BYTES, fromBase64Url, Reader, utf8, Writer } from "../../kernel/bytes.ts";
+import { hasFeature } from "../../kernel/features.ts";
+import type { Sha256 } from "../../kernel/hashing.ts";
+import { equalMacs, MAC_BYTES, Mac } from "../../kernel/mac.ts";
 import { type Abridged, type PartitionSeen, RetiredActors, type RunsBefore, type Unnamed } from "../../replica/api.ts";
 import type { RowKey } from "../../storage/store.ts";
 import { needsNames, readNames, writeCompactNames, writeNames } from "./context-names.ts";

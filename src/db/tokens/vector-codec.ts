@@ -1,7 +1,7 @@
 import { VersionVector } from "../../../crdt/index.ts";
-import { InputError } from "../../core/kernel/assert.ts";
-import type { Reader, Writer } from "../../core/kernel/bytes.ts";
-import { type ActorId, parseActorId } from "../../core/kernel/ids.ts";
+import { InputError } from "../../kernel/assert.ts";
+import type { Reader, Writer } from "../../kernel/bytes.ts";
+import { type ActorId, parseActorId } from "../../kernel/ids.ts";
 import { isPlaceholder, isSummary, type PartitionSeen, placeholderOf, randomOfActor } from "../../replica/api.ts";
 
 // Encodes the version vectors of partitions for tokens, and decodes them.

@@ -1,7 +1,7 @@
 import { z } from "zod";
-import { InputError } from "../../core/kernel/assert.ts";
-import { isWellFormed, toHex, utf8 } from "../../core/kernel/bytes.ts";
-import type { Sha256 } from "../../core/kernel/hashing.ts";
+import { InputError } from "../../kernel/assert.ts";
+import { isWellFormed, toHex, utf8 } from "../../kernel/bytes.ts";
+import type { Sha256 } from "../../kernel/hashing.ts";
 import { type Body, bodySchema, FILE_TYPE, jsonIn } from "../../storage/blobs/manifest.ts";
 
 // A file as the value of a register: the manifest that is stored, and the reference that clients read and write (docs/build/files.md).

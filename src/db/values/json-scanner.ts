@@ -1,4 +1,4 @@
-import type { InputError } from "../../core/kernel/assert.ts";
+import type { InputError } from "../../kernel/assert.ts";
 import { WEIGHTS } from "../request-limits.ts";
 import { MAX_JSON_DEPTH, tooDeep } from "./json.ts";
 

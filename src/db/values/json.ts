@@ -1,5 +1,5 @@
-import { InputError } from "../../core/kernel/assert.ts";
-import { fromUtf8 } from "../../core/kernel/bytes.ts";
+import { InputError } from "../../kernel/assert.ts";
+import { fromUtf8 } from "../../kernel/bytes.ts";
 
 // Parses clients' JSON with limits on depth and checks of numbers, and serializes responses without losing digits.
 

@@ -1,6 +1,6 @@
 import type { Op, SlotOp } from "../../../crdt/index.ts";
 import { encodeElement, MAX_ADDS, MAX_DEPTH } from "../../../crdt/index.ts";
-import { InputError } from "../../core/kernel/assert.ts";
+import { InputError } from "../../kernel/assert.ts";
 import { checkHash, checkReference, fileContent } from "./file-values.ts";
 import { contentFrom, elementFrom, integerFrom } from "./values.ts";
 

@@ -2,7 +2,7 @@ import type { Cell, Op, Phase, Row } from "../../../crdt/index.ts";
 import { type Conflict, conflictsOf } from "../../core/conflicts/conflict.ts";
 import type { Policies } from "../../core/conflicts/policy.ts";
 import { cellsOf, typeAt } from "../../core/conflicts/projection.ts";
-import { InputError } from "../../core/kernel/assert.ts";
+import { InputError } from "../../kernel/assert.ts";
 import type { ClientWrite } from "../../replica/api.ts";
 import type { RowKey } from "../../storage/store.ts";
 import { checkBucket } from "../keys.ts";

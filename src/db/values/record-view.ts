@@ -4,9 +4,9 @@ import { type Conflict, conflictId, conflictsOf } from "../../core/conflicts/con
 import type { Policies, Policy } from "../../core/conflicts/policy.ts";
 import { project, type Shown, typeShown } from "../../core/conflicts/projection.ts";
 import { shownExpiryOf } from "../../core/conflicts/shown-expiry.ts";
-import { present } from "../../core/kernel/assert.ts";
-import type { Sha256 } from "../../core/kernel/hashing.ts";
-import type { MemorySizes } from "../../core/kernel/memory-sizes.ts";
+import { present } from "../../kernel/assert.ts";
+import type { Sha256 } from "../../kernel/hashing.ts";
+import type { MemorySizes } from "../../kernel/memory-sizes.ts";
 import type { RowKey } from "../../storage/store.ts";
 import { idIn } from "../tokens/conflict-ids.ts";
 import { etag, recordTag, rowFingerprint, withRevision } from "../tokens/etag.ts";

@@ -1,5 +1,5 @@
 import type { Shown } from "../../core/conflicts/projection.ts";
-import { fromUtf8, utf8 } from "../../core/kernel/bytes.ts";
+import { fromUtf8, utf8 } from "../../kernel/bytes.ts";
 import { forReaders } from "./file-values.ts";
 import { toJson } from "./json.ts";
 import { BYTES_TYPE, JSON_TYPE, shownView } from "./values.ts";

@@ -1,4 +1,4 @@
-import { InternalError } from "../../core/kernel/assert.ts";
+import { InternalError } from "../../kernel/assert.ts";
 
 /** Formats a wall-clock time as an RFC 3339 timestamp in UTC. */
 export function rfc3339(wallMs: number): string {

@@ -1,9 +1,9 @@
 import type { Cell, LargeCells, Row } from "../../../crdt/index.ts";
 import { Blocks, compareDots, decodeElement, largeCells } from "../../../crdt/index.ts";
 import { typeShown } from "../../core/conflicts/projection.ts";
-import { compareBytes, EMPTY_BYTES, equalBytes, utf8 } from "../../core/kernel/bytes.ts";
-import { LruMap } from "../../core/kernel/lru-map.ts";
-import { type MemorySizes, sizesOf } from "../../core/kernel/memory-sizes.ts";
+import { compareBytes, EMPTY_BYTES, equalBytes, utf8 } from "../../kernel/bytes.ts";
+import { LruMap } from "../../kernel/lru-map.ts";
+import { type MemorySizes, sizesOf } from "../../kernel/memory-sizes.ts";
 import { cachedCellBytes } from "../../replica/rows/cell-weight.ts";
 import type { RowKey } from "../../storage/store.ts";
 import { toJson } from "./json.ts";

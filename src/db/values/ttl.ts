@@ -1,6 +1,6 @@
-import { InputError } from "../../core/kernel/assert.ts";
-import { requireFeature } from "../../core/kernel/features.ts";
-import { parseTimeMs } from "../../core/kernel/parse-time.ts";
+import { InputError } from "../../kernel/assert.ts";
+import { requireFeature } from "../../kernel/features.ts";
+import { parseTimeMs } from "../../kernel/parse-time.ts";
 import type { ClientWrite } from "../../replica/api.ts";
 import { parseDurationMs } from "../../runtime/config/units.ts";
 import type { DatabaseDeps } from "../deps.ts";

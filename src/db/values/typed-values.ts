@@ -9,8 +9,8 @@ import {
   slotTypeOf,
 } from "../../../crdt/index.ts";
 import type { Shown } from "../../core/conflicts/projection.ts";
-import { assertNever, InputError, InternalError } from "../../core/kernel/assert.ts";
-import { SIBLINGS_TYPE } from "../../core/kernel/content-types.ts";
+import { assertNever, InputError, InternalError } from "../../kernel/assert.ts";
+import { SIBLINGS_TYPE } from "../../kernel/content-types.ts";
 import { isHoldType } from "../../replica/escrow/hold.ts";
 import type { ValueForm } from "./file-values.ts";
 import { isObject, type JsonObject, member, RawJson, type View } from "./json.ts";

@@ -1,6 +1,6 @@
 import type { z } from "@hono/zod-openapi";
-import { ABORT_EARLY } from "../../core/kernel/abort-early.ts";
-import { InputError } from "../../core/kernel/assert.ts";
+import { ABORT_EARLY } from "../../kernel/abort-early.ts";
+import { InputError } from "../../kernel/assert.ts";
 
 /** Returns the value if it fits the schema. Throws InputError `unknown-op` for an unknown operation or action, `too-many-ops` for
  *  a list of operations or elements that is too long, else `slug`. The message names the place and what is wrong there. */

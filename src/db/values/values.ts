@@ -1,9 +1,9 @@
 import type { ElementValue } from "../../../crdt/index.ts";
 import type { Shown } from "../../core/conflicts/projection.ts";
-import { InputError } from "../../core/kernel/assert.ts";
-import { fromUtf8, isWellFormed, utf8 } from "../../core/kernel/bytes.ts";
-import { isJsonType, isTextType, SIBLINGS_TYPE } from "../../core/kernel/content-types.ts";
-import { memoizeLast } from "../../core/kernel/memoize-last.ts";
+import { InputError } from "../../kernel/assert.ts";
+import { fromUtf8, isWellFormed, utf8 } from "../../kernel/bytes.ts";
+import { isJsonType, isTextType, SIBLINGS_TYPE } from "../../kernel/content-types.ts";
+import { memoizeLast } from "../../kernel/memoize-last.ts";
 import { isHoldType } from "../../replica/escrow/hold.ts";
 import { FILE_TYPE } from "../../storage/blobs/manifest.ts";
 import { forReaders } from "./file-values.ts";

@@ -1,4 +1,4 @@
-import { toHex } from "../../core/kernel/bytes.ts";
+import { toHex } from "../../kernel/bytes.ts";
 import type { Env } from "../../runtime/env/env.ts";
 import { BlobError, type BlobStore } from "../../storage/blobs/blob-store.ts";
 import { isShortOfInodes, roomLevelOf, Unavailable } from "../api.ts";

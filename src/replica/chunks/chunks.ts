@@ -1,4 +1,4 @@
-import { FILES_FLAG_KEYS } from "../../core/kernel/device-mark-keys.ts";
+import { FILES_FLAG_KEYS } from "../../kernel/device-mark-keys.ts";
 import { PeriodicTask } from "../../runtime/async/periodic-task.ts";
 import type { Config } from "../../runtime/config/types.ts";
 import type { BufferedResponse, Env } from "../../runtime/env/env.ts";

@@ -1,7 +1,7 @@
 import { z } from "zod";
 import { VersionVector } from "../../../crdt/index.ts";
-import { fromBase64, toBase64 } from "../../core/kernel/bytes.ts";
-import type { NodeId } from "../../core/kernel/ids.ts";
+import { fromBase64, toBase64 } from "../../kernel/bytes.ts";
+import type { NodeId } from "../../kernel/ids.ts";
 import { sleep } from "../../runtime/async/sleep.ts";
 import { within } from "../../runtime/async/timeout.ts";
 import type { Env } from "../../runtime/env/env.ts";

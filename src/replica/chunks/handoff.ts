@@ -1,4 +1,4 @@
-import type { NodeId } from "../../core/kernel/ids.ts";
+import type { NodeId } from "../../kernel/ids.ts";
 import type { Env } from "../../runtime/env/env.ts";
 import { isTransient, Unavailable } from "../api.ts";
 import { type ChunkStore, failed } from "./chunk-store.ts";

@@ -1,4 +1,4 @@
-import type { NodeId } from "../../core/kernel/ids.ts";
+import type { NodeId } from "../../kernel/ids.ts";
 import type { Env } from "../../runtime/env/env.ts";
 import type { ChunkStore, Pins } from "./chunk-store.ts";
 import type { ChunkFetcher } from "./fetch.ts";

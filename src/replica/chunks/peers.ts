@@ -1,5 +1,5 @@
-import { InputError } from "../../core/kernel/assert.ts";
-import type { NodeId } from "../../core/kernel/ids.ts";
+import { InputError } from "../../kernel/assert.ts";
+import type { NodeId } from "../../kernel/ids.ts";
 import type { BufferedResponse } from "../../runtime/env/env.ts";
 import { LinkError } from "../../runtime/transport/link.ts";
 import type { ReadRequest, ReplicaApi } from "../api.ts";

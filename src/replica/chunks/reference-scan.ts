@@ -1,4 +1,4 @@
-import { FILES_FLAG_KEYS } from "../../core/kernel/device-mark-keys.ts";
+import { FILES_FLAG_KEYS } from "../../kernel/device-mark-keys.ts";
 import { nextTurn } from "../../runtime/async/sleep.ts";
 import type { Env } from "../../runtime/env/env.ts";
 import { type Body, BUCKET_KEY, bodiesIn, mayHaveBodies } from "../../storage/blobs/manifest.ts";

@@ -1,4 +1,4 @@
-import { InputError } from "../../core/kernel/assert.ts";
+import { InputError } from "../../kernel/assert.ts";
 import type { Env, Timer } from "../../runtime/env/env.ts";
 import { BLOB_NAME } from "../../storage/blobs/blob-store.ts";
 import { type Body, bodiesIn } from "../../storage/blobs/manifest.ts";

@@ -1,6 +1,6 @@
 import * as A from "@automerge/automerge";
-import { InputError } from "../../core/kernel/assert.ts";
-import { toHex } from "../../core/kernel/bytes.ts";
+import { InputError } from "../../kernel/assert.ts";
+import { toHex } from "../../kernel/bytes.ts";
 
 // A parser for the chunks and changes of Automerge's binary format, so that an update can be checked before it is
 // applied.

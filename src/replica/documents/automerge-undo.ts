@@ -1,6 +1,6 @@
 import * as A from "@automerge/automerge";
-import { concatBytes, toHex } from "../../core/kernel/bytes.ts";
-import type { Sha256 } from "../../core/kernel/hashing.ts";
+import { concatBytes, toHex } from "../../kernel/bytes.ts";
+import type { Sha256 } from "../../kernel/hashing.ts";
 import { type Change, changesOf } from "./automerge-changes.ts";
 import type { PastEdit } from "./engine.ts";
 

@@ -1,6 +1,6 @@
 import * as A from "@automerge/automerge";
-import { InputError } from "../../core/kernel/assert.ts";
-import { concatBytes, fromHex, toBase64Url, toHex, utf8 } from "../../core/kernel/bytes.ts";
+import { InputError } from "../../kernel/assert.ts";
+import { concatBytes, fromHex, toBase64Url, toHex, utf8 } from "../../kernel/bytes.ts";
 import { changesOf, chunksOf, headsOf, NOBODY } from "./automerge-changes.ts";
 import { undo } from "./automerge-undo.ts";
 import type { Engine, OpenDocument, Rewriting } from "./engine.ts";

@@ -1,6 +1,6 @@
 import type { Dot, DotKey, Part, VersionVector } from "../../../crdt/index.ts";
 import { dotKey, foldChain } from "../../../crdt/index.ts";
-import { InputError } from "../../core/kernel/assert.ts";
+import { InputError } from "../../kernel/assert.ts";
 import { PeriodicTask } from "../../runtime/async/periodic-task.ts";
 import { nextTurn, sleep } from "../../runtime/async/sleep.ts";
 import type { Clock, Log, Timers } from "../../runtime/env/env.ts";

@@ -1,5 +1,5 @@
 import { type DotKey, dotKey, type Part } from "../../../crdt/index.ts";
-import { InputError } from "../../core/kernel/assert.ts";
+import { InputError } from "../../kernel/assert.ts";
 import type { RowKey } from "../../storage/store.ts";
 import type { DocumentRead } from "../read/documents.ts";
 import { type Engine, isNoBase, type OpenDocument, updatesOf } from "./engine.ts";

@@ -1,6 +1,6 @@
 import type { Part, Row } from "../../../crdt/index.ts";
 import { documentValue, ENGINES, isDocument } from "../../../crdt/index.ts";
-import { InputError } from "../../core/kernel/assert.ts";
+import { InputError } from "../../kernel/assert.ts";
 import type { Timer, Timers } from "../../runtime/env/env.ts";
 import type { RowKey } from "../../storage/store.ts";
 import type { Judge, ReplicaApi, ReplicaEvent } from "../api.ts";

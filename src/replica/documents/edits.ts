@@ -1,4 +1,4 @@
-import { InputError } from "../../core/kernel/assert.ts";
+import { InputError } from "../../kernel/assert.ts";
 import type { RowKey } from "../../storage/store.ts";
 import type { ClientWrite, WriteResult } from "../api.ts";
 import type { DocumentState } from "./document-state.ts";

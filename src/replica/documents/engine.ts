@@ -1,6 +1,6 @@
 import type { DocumentContent } from "../../../crdt/index.ts";
-import { InputError } from "../../core/kernel/assert.ts";
-import type { Sha256 } from "../../core/kernel/hashing.ts";
+import { InputError } from "../../kernel/assert.ts";
+import type { Sha256 } from "../../kernel/hashing.ts";
 
 // The interface to libraries of document CRDTs (Yjs, Automerge), so that the rest of the node treats them alike.
 

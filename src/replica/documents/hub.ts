@@ -1,4 +1,4 @@
-import { InputError } from "../../core/kernel/assert.ts";
+import { InputError } from "../../kernel/assert.ts";
 import type { Clock } from "../../runtime/env/env.ts";
 import type { RowKey } from "../../storage/store.ts";
 import type { PeerHint, ReplicaApi } from "../api.ts";

@@ -1,6 +1,6 @@
 import type { Part, Row } from "../../../crdt/index.ts";
 import { dotKey, isDocument } from "../../../crdt/index.ts";
-import { InputError } from "../../core/kernel/assert.ts";
+import { InputError } from "../../kernel/assert.ts";
 import { Mutex } from "../../storage/mutex.ts";
 import type { RowKey } from "../../storage/store.ts";
 import type { WriteResult } from "../api.ts";

@@ -1,7 +1,7 @@
 import type { Dot, Part, VersionVector } from "../../../crdt/index.ts";
 import { documentValue, dotKey } from "../../../crdt/index.ts";
-import { InputError } from "../../core/kernel/assert.ts";
-import type { Sha256 } from "../../core/kernel/hashing.ts";
+import { InputError } from "../../kernel/assert.ts";
+import type { Sha256 } from "../../kernel/hashing.ts";
 import type { RowKey } from "../../storage/store.ts";
 import type { WriteResult } from "../api.ts";
 import type { Documents } from "./documents.ts";

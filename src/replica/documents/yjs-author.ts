@@ -1,6 +1,6 @@
 import * as Y from "yjs";
-import { concatBytes } from "../../core/kernel/bytes.ts";
-import type { Sha256 } from "../../core/kernel/hashing.ts";
+import { concatBytes } from "../../kernel/bytes.ts";
+import type { Sha256 } from "../../kernel/hashing.ts";
 
 // Deterministic client ids for the Yjs edits that a node makes, so that the same edit from two nodes is one edit.
 

@@ -1,6 +1,6 @@
 import * as Y from "yjs";
-import { InputError } from "../../core/kernel/assert.ts";
-import { utf8 } from "../../core/kernel/bytes.ts";
+import { InputError } from "../../kernel/assert.ts";
+import { utf8 } from "../../kernel/bytes.ts";
 import type { Rewriting } from "./engine.ts";
 import { textEdits } from "./text-diff.ts";
 import { editOf, nameAuthor } from "./yjs-author.ts";

@@ -1,7 +1,7 @@
 import { createDecoder, readVarUint } from "lib0/decoding";
 import * as Y from "yjs";
-import { InputError } from "../../core/kernel/assert.ts";
-import type { Sha256 } from "../../core/kernel/hashing.ts";
+import { InputError } from "../../kernel/assert.ts";
+import type { Sha256 } from "../../kernel/hashing.ts";
 import type { Engine, OpenDocument, PastEdit, Rewriting } from "./engine.ts";
 import { editOf, nameAuthor } from "./yjs-author.ts";
 import { fieldOf, jsonOf, rewriteText, textOf } from "./yjs-fields.ts";

@@ -1,6 +1,6 @@
-import { InputError, present } from "../../core/kernel/assert.ts";
 import { DEFAULT_KEY } from "../../core/metadata/default-key.ts";
 import { eraOf } from "../../core/metadata/dropped-keys.ts";
+import { InputError, present } from "../../kernel/assert.ts";
 import { sleep } from "../../runtime/async/sleep.ts";
 import type { Env } from "../../runtime/env/env.ts";
 import type { Store, StoredRow } from "../../storage/store.ts";

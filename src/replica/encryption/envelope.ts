@@ -11,7 +11,7 @@ import {
   remainsOfRow,
   stampOfEntry,
 } from "../../../crdt/index.ts";
-import { concatBytes, fromUtf8, Reader, utf8, Writer } from "../../core/kernel/bytes.ts";
+import { concatBytes, fromUtf8, Reader, utf8, Writer } from "../../kernel/bytes.ts";
 import type { RowKey } from "../../storage/store.ts";
 import { isDue } from "../expiry/expiry-index.ts";
 import { withOwnValues } from "../idempotency/receipt-fields.ts";

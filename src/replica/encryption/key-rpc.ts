@@ -1,5 +1,5 @@
 import { z } from "zod";
-import { InputError } from "../../core/kernel/assert.ts";
+import { InputError } from "../../kernel/assert.ts";
 import { LinkError } from "../../runtime/transport/link.ts";
 import { callRpc, defineRpc, type Outgoing, type Rpc } from "../../runtime/transport/rpc.ts";
 import type { Replica } from "../replica.ts";

@@ -1,6 +1,6 @@
-import { InputError } from "../../core/kernel/assert.ts";
-import { concatBytes, fromBase64, toBase64, toHex, utf8 } from "../../core/kernel/bytes.ts";
 import { DEFAULT_KEY } from "../../core/metadata/default-key.ts";
+import { InputError } from "../../kernel/assert.ts";
+import { concatBytes, fromBase64, toBase64, toHex, utf8 } from "../../kernel/bytes.ts";
 import type { Env } from "../../runtime/env/env.ts";
 import { DATA_KEY_BYTES } from "./keyring.ts";
 

@@ -1,6 +1,6 @@
-import { concatBytes, equalBytes, toHex, utf8, Writer } from "../../core/kernel/bytes.ts";
-import { LruMap } from "../../core/kernel/lru-map.ts";
 import { DEFAULT_KEY, isCovered } from "../../core/metadata/default-key.ts";
+import { concatBytes, equalBytes, toHex, utf8, Writer } from "../../kernel/bytes.ts";
+import { LruMap } from "../../kernel/lru-map.ts";
 import type { Env } from "../../runtime/env/env.ts";
 
 // Authenticated encryption with the unwrapped data keys, which never reach the disk.

@@ -10,9 +10,9 @@ import {
   samePath,
   withoutHidden,
 } from "../../../crdt/index.ts";
-import { InputError } from "../../core/kernel/assert.ts";
-import { fromUtf8, utf8 } from "../../core/kernel/bytes.ts";
-import type { Sha256 } from "../../core/kernel/hashing.ts";
+import { InputError } from "../../kernel/assert.ts";
+import { fromUtf8, utf8 } from "../../kernel/bytes.ts";
+import type { Sha256 } from "../../kernel/hashing.ts";
 import type { RowKey } from "../../storage/store.ts";
 import type { ClientWrite } from "../types/records.ts";
 

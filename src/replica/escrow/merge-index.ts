@@ -1,5 +1,5 @@
 import { countersToMerge, type Row } from "../../../crdt/index.ts";
-import { hasFeature } from "../../core/kernel/features.ts";
+import { hasFeature } from "../../kernel/features.ts";
 import type { Commit, RowKey } from "../../storage/store.ts";
 import { dueBucket, dueKey } from "../expiry/expiry-index.ts";
 import type { ReplicaSet } from "../types/replica-set.ts";

@@ -1,5 +1,5 @@
 import { boundedIn, type Dot, type Row, samePath } from "../../../crdt/index.ts";
-import { hasFeature } from "../../core/kernel/features.ts";
+import { hasFeature } from "../../kernel/features.ts";
 import type { ClientWrite } from "../types/records.ts";
 import type { ReplicaSet } from "../types/replica-set.ts";
 

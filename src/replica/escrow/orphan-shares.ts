@@ -1,6 +1,6 @@
 import type { Dot, Entry, Op } from "../../../crdt/index.ts";
 import { decodeEntry, dotKey, isDeleted, runOf, withoutHidden } from "../../../crdt/index.ts";
-import { type NodeId, nodeOfActor } from "../../core/kernel/ids.ts";
+import { type NodeId, nodeOfActor } from "../../kernel/ids.ts";
 import type { Log } from "../read/log-entry.ts";
 import type { Pipeline, Published } from "../write/pipeline.ts";
 import type { WorkingRow } from "../write/transaction.ts";

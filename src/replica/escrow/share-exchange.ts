@@ -1,6 +1,6 @@
 import type { GivenSince, Held, Op, Row, Side } from "../../../crdt/index.ts";
 import { boundedIn, compareDots, dotKey, lastSeq, parseDotKey, samePath, VersionVector } from "../../../crdt/index.ts";
-import { InputError, present } from "../../core/kernel/assert.ts";
+import { InputError, present } from "../../kernel/assert.ts";
 import { sleep } from "../../runtime/async/sleep.ts";
 import { withTimeout } from "../../runtime/async/timeout.ts";
 import type { Env } from "../../runtime/env/env.ts";

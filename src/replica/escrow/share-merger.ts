@@ -1,5 +1,5 @@
 import { countersToMerge, type Op, type Row, type VersionVector } from "../../../crdt/index.ts";
-import { hasFeature } from "../../core/kernel/features.ts";
+import { hasFeature } from "../../kernel/features.ts";
 import { PeriodicTask } from "../../runtime/async/periodic-task.ts";
 import type { Env } from "../../runtime/env/env.ts";
 import type { RowKey, Store } from "../../storage/store.ts";

@@ -1,5 +1,5 @@
 import { type GivenSince, type Held, OutOfBounds, type Side } from "../../../crdt/index.ts";
-import type { NodeId } from "../../core/kernel/ids.ts";
+import type { NodeId } from "../../kernel/ids.ts";
 import { RefusedItem } from "../types/records.ts";
 import { NOBODY } from "../types/share-owners.ts";
 import type { Accepted } from "../write/jobs.ts";

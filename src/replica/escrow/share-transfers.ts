@@ -1,7 +1,7 @@
 import type { Held, Row, Side } from "../../../crdt/index.ts";
 import { boundedIn, OutOfBounds } from "../../../crdt/index.ts";
-import { InputError, present } from "../../core/kernel/assert.ts";
-import { type NodeId, parseNodeId } from "../../core/kernel/ids.ts";
+import { InputError, present } from "../../kernel/assert.ts";
+import { type NodeId, parseNodeId } from "../../kernel/ids.ts";
 import { sleep } from "../../runtime/async/sleep.ts";
 import { within } from "../../runtime/async/timeout.ts";
 import { callRpc, type RequestOf } from "../../runtime/transport/rpc.ts";

@@ -1,6 +1,6 @@
 import { boundedIn, type Dot, dotKey, type Held, type Row, samePath, type Witnesses } from "../../../crdt/index.ts";
-import { present } from "../../core/kernel/assert.ts";
-import type { NodeId } from "../../core/kernel/ids.ts";
+import { present } from "../../kernel/assert.ts";
+import type { NodeId } from "../../kernel/ids.ts";
 import { sleep } from "../../runtime/async/sleep.ts";
 import { pollUntil } from "../../runtime/async/timeout.ts";
 import type { Env } from "../../runtime/env/env.ts";

@@ -1,6 +1,6 @@
 import { boundedIn, type Op, type Row } from "../../../crdt/index.ts";
-import { InputError } from "../../core/kernel/assert.ts";
-import { requireFeature } from "../../core/kernel/features.ts";
+import { InputError } from "../../kernel/assert.ts";
+import { requireFeature } from "../../kernel/features.ts";
 import { LinkError } from "../../runtime/transport/link.ts";
 import { callRpc, type ResponseOf } from "../../runtime/transport/rpc.ts";
 import type { RowKey } from "../../storage/store.ts";

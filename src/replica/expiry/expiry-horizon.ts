@@ -1,5 +1,5 @@
 import type { OwnerTimes, SureTimes } from "../../../crdt/index.ts";
-import type { NodeId } from "../../core/kernel/ids.ts";
+import type { NodeId } from "../../kernel/ids.ts";
 import type { Config } from "../../runtime/config/types.ts";
 import type { Env } from "../../runtime/env/env.ts";
 import type { Partition } from "../rows/partitions.ts";

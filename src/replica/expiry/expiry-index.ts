@@ -1,6 +1,6 @@
 import type { Row } from "../../../crdt/index.ts";
 import { endsOf } from "../../../crdt/index.ts";
-import { InputError } from "../../core/kernel/assert.ts";
+import { InputError } from "../../kernel/assert.ts";
 import type { Commit, RowKey } from "../../storage/store.ts";
 import { auxPrefix, recordOfAuxRow } from "../rows/aux-rows.ts";
 

@@ -1,6 +1,6 @@
 import type { VersionVector } from "../../../crdt/index.ts";
-import { present } from "../../core/kernel/assert.ts";
-import { type ActorId, type NodeId, nodeOfActor, startOfActor } from "../../core/kernel/ids.ts";
+import { present } from "../../kernel/assert.ts";
+import { type ActorId, type NodeId, nodeOfActor, startOfActor } from "../../kernel/ids.ts";
 import type { Partition } from "../rows/partitions.ts";
 import type { OutboundPeer } from "../sync/outbound-peer.ts";
 import { type ActorDigest, actorDigestOf } from "../types/actor-digest.ts";

@@ -1,5 +1,5 @@
 import { decodeRow, EMPTY_ROW, encodeRow, isPresent, mayHide, type Row, withoutHidden } from "../../../crdt/index.ts";
-import { utf8Length } from "../../core/kernel/bytes.ts";
+import { utf8Length } from "../../kernel/bytes.ts";
 import { nextTurn } from "../../runtime/async/sleep.ts";
 import type { Env } from "../../runtime/env/env.ts";
 import { bodiesIn, mayHaveBodies } from "../../storage/blobs/manifest.ts";

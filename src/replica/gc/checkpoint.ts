@@ -1,4 +1,4 @@
-import { equalBytes } from "../../core/kernel/bytes.ts";
+import { equalBytes } from "../../kernel/bytes.ts";
 import type { Commit, StoreState } from "../../storage/store.ts";
 import type { Peers } from "../peers/peers.ts";
 import type { Partition } from "../rows/partitions.ts";

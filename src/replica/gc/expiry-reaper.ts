@@ -1,5 +1,5 @@
 import { decodeRow, endsOf, type Row } from "../../../crdt/index.ts";
-import { nodeOfActor } from "../../core/kernel/ids.ts";
+import { nodeOfActor } from "../../kernel/ids.ts";
 import { sleep } from "../../runtime/async/sleep.ts";
 import type { Env, Timer } from "../../runtime/env/env.ts";
 import type { Commit, RowKey, RowRead, Store } from "../../storage/store.ts";

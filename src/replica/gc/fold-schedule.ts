@@ -1,7 +1,7 @@
 import { type ActorIndex, type FoldTerms, mayFold, type Row } from "../../../crdt/index.ts";
-import { hasFeature } from "../../core/kernel/features.ts";
-import { type ActorId, startOfActor } from "../../core/kernel/ids.ts";
 import { lastMoveMsOf } from "../../core/metadata/moves.ts";
+import { hasFeature } from "../../kernel/features.ts";
+import { type ActorId, startOfActor } from "../../kernel/ids.ts";
 import type { RowKey } from "../../storage/store.ts";
 import { rowId } from "../rows/row-ids.ts";
 import type { ReplicaSet } from "../types/replica-set.ts";

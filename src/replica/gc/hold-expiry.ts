@@ -1,6 +1,6 @@
 import type { Row } from "../../../crdt/index.ts";
 import { lifeOf } from "../../../crdt/index.ts";
-import type { Sha256 } from "../../core/kernel/hashing.ts";
+import type { Sha256 } from "../../kernel/hashing.ts";
 import type { RowKey } from "../../storage/store.ts";
 import { ending, holdsIn } from "../escrow/hold.ts";
 import { ExpiryHorizon, type ExpiryHorizonOptions } from "../expiry/expiry-horizon.ts";

@@ -1,5 +1,5 @@
 import { hasCounts, ignoredIn, type Row } from "../../../crdt/index.ts";
-import { LruMap } from "../../core/kernel/lru-map.ts";
+import { LruMap } from "../../kernel/lru-map.ts";
 import type { Env } from "../../runtime/env/env.ts";
 import type { RowKey } from "../../storage/store.ts";
 import { rowId } from "../rows/row-ids.ts";

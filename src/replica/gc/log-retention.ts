@@ -1,5 +1,5 @@
 import { bucketOfEntry, decodeEntry, mayCut, VersionVector } from "../../../crdt/index.ts";
-import type { ActorId } from "../../core/kernel/ids.ts";
+import type { ActorId } from "../../kernel/ids.ts";
 import type { Config } from "../../runtime/config/types.ts";
 import type { LogRecord } from "../../storage/store.ts";
 import type { DiskSpaceMonitor } from "../limits/disk-space.ts";

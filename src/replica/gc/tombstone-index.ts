@@ -1,5 +1,5 @@
 import { garbageIn, isPresent, keptUntilMs, type Row } from "../../../crdt/index.ts";
-import { type NodeId, nodeOfActor } from "../../core/kernel/ids.ts";
+import { type NodeId, nodeOfActor } from "../../kernel/ids.ts";
 import type { Commit, KeyRange, RowKey, RowRead } from "../../storage/store.ts";
 import { dueBucket, dueKey } from "../expiry/expiry-index.ts";
 import { recordOfAuxRow } from "../rows/aux-rows.ts";

@@ -20,8 +20,8 @@ import {
   noteDuplicates,
   sharedBy,
 } from "../../../crdt/index.ts";
-import { InputError } from "../../core/kernel/assert.ts";
-import { equalBytes, toHex } from "../../core/kernel/bytes.ts";
+import { InputError } from "../../kernel/assert.ts";
+import { equalBytes, toHex } from "../../kernel/bytes.ts";
 import type { RowKey, StoredRow } from "../../storage/store.ts";
 import { addedSince, owedIn } from "../legacy/old-entries.ts";
 import { type KeyLocation, rowId } from "../rows/row-ids.ts";

@@ -9,7 +9,7 @@ import {
   samePath,
   startsWith,
 } from "../../../crdt/index.ts";
-import { nodeOfActor } from "../../core/kernel/ids.ts";
+import { nodeOfActor } from "../../kernel/ids.ts";
 import { haveSameDigest, type Receipt, type ReceiptDuplicate } from "./receipt-fields.ts";
 
 // Completes the delete or the expiry of a counter that a duplicate request has outlived (I14). A run's dot holds all

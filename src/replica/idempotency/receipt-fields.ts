@@ -1,5 +1,5 @@
 import type { Dot, IdempotencyKey, ShareChange, Sums, Taken } from "../../../crdt/index.ts";
-import { EMPTY_BYTES, equalBytes, type Reader, type Writer } from "../../core/kernel/bytes.ts";
+import { EMPTY_BYTES, equalBytes, type Reader, type Writer } from "../../kernel/bytes.ts";
 
 // What an idempotency receipt holds, in the current format (receipts.ts) and in the old one
 // (replica/legacy/old-receipts.ts). If several nodes accept the same request, for example during a network partition,

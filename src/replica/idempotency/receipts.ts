@@ -1,7 +1,7 @@
 import { type Entry, readChanges, readDots, VALUE_DIGEST_BYTES, writeChanges, writeDots } from "../../../crdt/index.ts";
-import { assert, InputError } from "../../core/kernel/assert.ts";
-import { Reader, toHex, Writer } from "../../core/kernel/bytes.ts";
-import { parseActorId } from "../../core/kernel/ids.ts";
+import { assert, InputError } from "../../kernel/assert.ts";
+import { Reader, toHex, Writer } from "../../kernel/bytes.ts";
+import { parseActorId } from "../../kernel/ids.ts";
 import type { RowKey, StoredRow } from "../../storage/store.ts";
 import { encodeOld, OLD_VERSION, oldBuckets, oldKeys, readOld } from "../legacy/old-receipts.ts";
 import { auxPrefix } from "../rows/aux-rows.ts";

@@ -1,6 +1,6 @@
 import { type Add, type IdempotencyKey, VALUE_DIGEST_BYTES } from "../../../crdt/index.ts";
-import { compareBytes, Writer } from "../../core/kernel/bytes.ts";
-import type { Sha256 } from "../../core/kernel/hashing.ts";
+import { compareBytes, Writer } from "../../kernel/bytes.ts";
+import type { Sha256 } from "../../kernel/hashing.ts";
 import { writePath } from "./receipt-fields.ts";
 
 // The digest by which nodes find out whether they have derived the same values from one request.

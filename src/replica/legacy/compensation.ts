@@ -1,8 +1,8 @@
 import type { Dot, Op, Row } from "../../../crdt/index.ts";
 import { compareDots, countingFor, dotKey, planRecord, slotTypeOf, withoutHidden } from "../../../crdt/index.ts";
-import { InputError } from "../../core/kernel/assert.ts";
-import { toHex } from "../../core/kernel/bytes.ts";
-import { type ActorId, type NodeId, nodeOfActor } from "../../core/kernel/ids.ts";
+import { InputError } from "../../kernel/assert.ts";
+import { toHex } from "../../kernel/bytes.ts";
+import { type ActorId, type NodeId, nodeOfActor } from "../../kernel/ids.ts";
 import type { Doubled } from "../idempotency/deduplication.ts";
 import type { ReceiptDuplicate } from "../idempotency/receipt-fields.ts";
 import { rowId } from "../rows/row-ids.ts";

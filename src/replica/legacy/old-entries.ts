@@ -1,5 +1,5 @@
 import type { Add, BackOp, Op, Row, Sums } from "../../../crdt/index.ts";
-import type { ActorId } from "../../core/kernel/ids.ts";
+import type { ActorId } from "../../kernel/ids.ts";
 import type { ReceiptCount } from "../idempotency/receipt-fields.ts";
 
 // A receipt records what its request added to each counter. Entries that were written below feature level 3 don't say

@@ -1,6 +1,6 @@
-import { assert } from "../../core/kernel/assert.ts";
-import { type Reader, Writer } from "../../core/kernel/bytes.ts";
-import { parseActorId } from "../../core/kernel/ids.ts";
+import { assert } from "../../kernel/assert.ts";
+import { type Reader, Writer } from "../../kernel/bytes.ts";
+import { parseActorId } from "../../kernel/ids.ts";
 import type { RowKey, Store } from "../../storage/store.ts";
 import {
   type Receipt,

@@ -1,7 +1,7 @@
 import type { BackOp, Cell, Op, Row } from "../../../crdt/index.ts";
 import { cellsBelow, countBelow, largeCells, MAX_DEPTH, MAX_STEP, register, samePath } from "../../../crdt/index.ts";
-import { InputError } from "../../core/kernel/assert.ts";
-import { isWellFormed, utf8Length } from "../../core/kernel/bytes.ts";
+import { InputError } from "../../kernel/assert.ts";
+import { isWellFormed, utf8Length } from "../../kernel/bytes.ts";
 import type { Limits } from "../../runtime/config/types.ts";
 import type { ClientWrite } from "../types/records.ts";
 

@@ -1,7 +1,7 @@
 import type { Dot, DotKey, IdempotencyKey, Part, Row, VersionVector } from "../../../crdt/index.ts";
 import { decodeRow, dotKey, EMPTY_ROW, isDocument } from "../../../crdt/index.ts";
 import type { Policies } from "../../core/conflicts/policy.ts";
-import { toHex } from "../../core/kernel/bytes.ts";
+import { toHex } from "../../kernel/bytes.ts";
 import type { RowKey } from "../../storage/store.ts";
 import type { ExpiryFilter } from "../expiry/expiry-filter.ts";
 import { haveDifferentValues } from "../idempotency/receipt-fields.ts";

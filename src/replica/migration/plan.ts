@@ -16,7 +16,7 @@ import {
   samePath,
 } from "../../../crdt/index.ts";
 import { originOf } from "../../core/conflicts/orderings.ts";
-import { equalBytes, toHex } from "../../core/kernel/bytes.ts";
+import { equalBytes, toHex } from "../../kernel/bytes.ts";
 import type { PlannedEntry } from "../types/records.ts";
 import type { Value } from "./values.ts";
 

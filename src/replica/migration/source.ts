@@ -10,8 +10,8 @@ import {
   partsOf,
   valueInSteps,
 } from "../../../crdt/index.ts";
-import { EMPTY_BYTES } from "../../core/kernel/bytes.ts";
-import type { ActorId } from "../../core/kernel/ids.ts";
+import { EMPTY_BYTES } from "../../kernel/bytes.ts";
+import type { ActorId } from "../../kernel/ids.ts";
 import { finishInTurns } from "../../storage/mutex.ts";
 import type { RowKey, RowRead, Store } from "../../storage/store.ts";
 import { holdsIn } from "../escrow/hold.ts";

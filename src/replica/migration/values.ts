@@ -30,9 +30,9 @@ import {
   withoutHidden,
 } from "../../../crdt/index.ts";
 import { latest, originOf } from "../../core/conflicts/orderings.ts";
-import { InputError } from "../../core/kernel/assert.ts";
-import { hasFeature, levelWith } from "../../core/kernel/features.ts";
-import type { ActorId } from "../../core/kernel/ids.ts";
+import { InputError } from "../../kernel/assert.ts";
+import { hasFeature, levelWith } from "../../kernel/features.ts";
+import type { ActorId } from "../../kernel/ids.ts";
 import type { Receipt, ReceiptDuplicate } from "../idempotency/receipt-fields.ts";
 import { NOBODY } from "../types/share-owners.ts";
 

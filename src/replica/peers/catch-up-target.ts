@@ -1,5 +1,5 @@
 import type { VersionVector } from "../../../crdt/index.ts";
-import type { NodeId } from "../../core/kernel/ids.ts";
+import type { NodeId } from "../../kernel/ids.ts";
 import type { Partition } from "../rows/partitions.ts";
 import { isStopped } from "../write/quarantine.ts";
 

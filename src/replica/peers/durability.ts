@@ -1,6 +1,6 @@
 import { VersionVector } from "../../../crdt/index.ts";
-import type { NodeId, Region } from "../../core/kernel/ids.ts";
-import { nodeOfActor } from "../../core/kernel/ids.ts";
+import type { NodeId, Region } from "../../kernel/ids.ts";
+import { nodeOfActor } from "../../kernel/ids.ts";
 import { sleep } from "../../runtime/async/sleep.ts";
 import { within } from "../../runtime/async/timeout.ts";
 import type { Config } from "../../runtime/config/types.ts";

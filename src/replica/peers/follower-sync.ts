@@ -1,5 +1,5 @@
 import type { VersionVector } from "../../../crdt/index.ts";
-import type { NodeId } from "../../core/kernel/ids.ts";
+import type { NodeId } from "../../kernel/ids.ts";
 import { sleep } from "../../runtime/async/sleep.ts";
 import { within } from "../../runtime/async/timeout.ts";
 import type { Env, Timer } from "../../runtime/env/env.ts";

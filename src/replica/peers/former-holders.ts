@@ -1,5 +1,5 @@
-import { InputError } from "../../core/kernel/assert.ts";
-import type { NodeId } from "../../core/kernel/ids.ts";
+import { InputError } from "../../kernel/assert.ts";
+import type { NodeId } from "../../kernel/ids.ts";
 import type { Timer } from "../../runtime/env/env.ts";
 import { type Link, LinkError } from "../../runtime/transport/link.ts";
 import type { PeerListener } from "../../runtime/transport/listener.ts";

@@ -1,5 +1,5 @@
 import { VersionVector } from "../../../crdt/index.ts";
-import { type NodeId, nodeOfActor } from "../../core/kernel/ids.ts";
+import { type NodeId, nodeOfActor } from "../../kernel/ids.ts";
 import type { Partition } from "../rows/partitions.ts";
 import { expanded } from "../types/abbreviated-actors.ts";
 import type { PartitionSeen } from "../types/records.ts";

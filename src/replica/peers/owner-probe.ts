@@ -1,4 +1,4 @@
-import type { NodeId } from "../../core/kernel/ids.ts";
+import type { NodeId } from "../../kernel/ids.ts";
 import { AWAIT_MS } from "../relay/ack-requests.ts";
 import type { OutboundPeer } from "../sync/outbound-peer.ts";
 import { type PartitionSeen, seenOf } from "../types/records.ts";

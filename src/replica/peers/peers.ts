@@ -1,7 +1,7 @@
 import { type Layout, VersionVector } from "../../../crdt/index.ts";
-import { present } from "../../core/kernel/assert.ts";
-import { hasFeature } from "../../core/kernel/features.ts";
-import type { NodeId } from "../../core/kernel/ids.ts";
+import { present } from "../../kernel/assert.ts";
+import { hasFeature } from "../../kernel/features.ts";
+import type { NodeId } from "../../kernel/ids.ts";
 import type { Config } from "../../runtime/config/types.ts";
 import type { Address, Env, Stream, Timer } from "../../runtime/env/env.ts";
 import { READS_PACKED } from "../../runtime/transport/compression.ts";

@@ -1,4 +1,4 @@
-import type { Region } from "../../core/kernel/ids.ts";
+import type { Region } from "../../kernel/ids.ts";
 import { nextTurn } from "../../runtime/async/sleep.ts";
 import type { Env } from "../../runtime/env/env.ts";
 import type { OutboundPeer } from "../sync/outbound-peer.ts";

@@ -1,4 +1,4 @@
-import type { NodeId } from "../../core/kernel/ids.ts";
+import type { NodeId } from "../../kernel/ids.ts";
 import type { Clock } from "../../runtime/env/env.ts";
 import type { Partition } from "../rows/partitions.ts";
 import type { SnapshotTarget } from "../snapshot/target.ts";

@@ -1,6 +1,6 @@
 import { isPresent, type Row } from "../../../crdt/index.ts";
-import { compareText } from "../../core/kernel/bytes.ts";
-import { isMarkKey } from "../../core/kernel/device-mark-keys.ts";
+import { compareText } from "../../kernel/bytes.ts";
+import { isMarkKey } from "../../kernel/device-mark-keys.ts";
 import type { RowRead, Store } from "../../storage/store.ts";
 import { deletedRecords, tombstoneBucket } from "../gc/tombstone-index.ts";
 import { isAuxRow } from "../rows/aux-rows.ts";

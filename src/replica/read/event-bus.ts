@@ -1,9 +1,9 @@
 import type { Part } from "../../../crdt/index.ts";
 import { firstEndOf, isPresent, type Row } from "../../../crdt/index.ts";
-import { isMarkKey } from "../../core/kernel/device-mark-keys.ts";
-import type { NodeId } from "../../core/kernel/ids.ts";
-import { nodeOfActor } from "../../core/kernel/ids.ts";
-import { LruMap } from "../../core/kernel/lru-map.ts";
+import { isMarkKey } from "../../kernel/device-mark-keys.ts";
+import type { NodeId } from "../../kernel/ids.ts";
+import { nodeOfActor } from "../../kernel/ids.ts";
+import { LruMap } from "../../kernel/lru-map.ts";
 import type { Env } from "../../runtime/env/env.ts";
 import type { RowKey } from "../../storage/store.ts";
 import type { ExpiryFilter } from "../expiry/expiry-filter.ts";

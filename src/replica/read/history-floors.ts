@@ -1,7 +1,7 @@
 import type { Dot, VersionVector } from "../../../crdt/index.ts";
 import { ActorIndex, packActors, packVectors, unpackActors, unpackVectors } from "../../../crdt/index.ts";
-import { fromBase64, toBase64 } from "../../core/kernel/bytes.ts";
 import { ENDED_DROPS_MAX, type EndedDrop } from "../../core/metadata/drops.ts";
+import { fromBase64, toBase64 } from "../../kernel/bytes.ts";
 import type { JournalRecord, Store } from "../../storage/store.ts";
 import type { Partition } from "../rows/partitions.ts";
 import type { BucketRules } from "../types/bucket-rules.ts";

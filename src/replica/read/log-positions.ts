@@ -1,4 +1,4 @@
-import type { ActorId } from "../../core/kernel/ids.ts";
+import type { ActorId } from "../../kernel/ids.ts";
 import type { LogRecord, Store } from "../../storage/store.ts";
 import type { Partition } from "../rows/partitions.ts";
 import { type PartitionSeen, seenOf } from "../types/records.ts";

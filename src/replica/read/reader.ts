@@ -10,10 +10,10 @@ import {
   slotOf,
   VersionVector,
 } from "../../../crdt/index.ts";
-import { equalBytes } from "../../core/kernel/bytes.ts";
-import { isMarkKey, PAST_MARKS } from "../../core/kernel/device-mark-keys.ts";
-import { nodeOfActor } from "../../core/kernel/ids.ts";
-import { sizesOf } from "../../core/kernel/memory-sizes.ts";
+import { equalBytes } from "../../kernel/bytes.ts";
+import { isMarkKey, PAST_MARKS } from "../../kernel/device-mark-keys.ts";
+import { nodeOfActor } from "../../kernel/ids.ts";
+import { sizesOf } from "../../kernel/memory-sizes.ts";
 import { sleep } from "../../runtime/async/sleep.ts";
 import type { Env } from "../../runtime/env/env.ts";
 import type { KeyRange, OpenedRead, OpeningPlace, OpeningRange, RowKey, RowRead, Store } from "../../storage/store.ts";

@@ -1,9 +1,9 @@
 import { type ActorIndex, VersionVector } from "../../../crdt/index.ts";
-import { present } from "../../core/kernel/assert.ts";
-import { Writer } from "../../core/kernel/bytes.ts";
-import { hasFeature } from "../../core/kernel/features.ts";
-import type { ActorId } from "../../core/kernel/ids.ts";
-import { LruMap } from "../../core/kernel/lru-map.ts";
+import { present } from "../../kernel/assert.ts";
+import { Writer } from "../../kernel/bytes.ts";
+import { hasFeature } from "../../kernel/features.ts";
+import type { ActorId } from "../../kernel/ids.ts";
+import { LruMap } from "../../kernel/lru-map.ts";
 import { pollUntil } from "../../runtime/async/timeout.ts";
 import type { Env } from "../../runtime/env/env.ts";
 import type { Durability } from "../peers/durability.ts";

@@ -1,8 +1,8 @@
 import type { Settled } from "../../../crdt/index.ts";
-import { utf8 } from "../../core/kernel/bytes.ts";
-import { fnv1a, mixed } from "../../core/kernel/hashing.ts";
-import { type ActorId, nodeOfActor } from "../../core/kernel/ids.ts";
-import { LruMap } from "../../core/kernel/lru-map.ts";
+import { utf8 } from "../../kernel/bytes.ts";
+import { fnv1a, mixed } from "../../kernel/hashing.ts";
+import { type ActorId, nodeOfActor } from "../../kernel/ids.ts";
+import { LruMap } from "../../kernel/lru-map.ts";
 import type { PartitionSeen } from "../types/records.ts";
 
 // A short form of all vectors of a replica: for each writer, how many dots of its runs they cover in all partitions. A

@@ -1,5 +1,5 @@
 import { z } from "zod";
-import { type NodeId, parseNodeId } from "../../core/kernel/ids.ts";
+import { type NodeId, parseNodeId } from "../../kernel/ids.ts";
 import { bytes, count, MAX_PARTITIONS, text } from "../../runtime/transport/frames.ts";
 import { defineRpc } from "../../runtime/transport/rpc.ts";
 import { OWNERS_MAX, type Owner } from "../types/replica-set.ts";

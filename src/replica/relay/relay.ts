@@ -1,5 +1,5 @@
-import { equalBytes } from "../../core/kernel/bytes.ts";
-import type { NodeId } from "../../core/kernel/ids.ts";
+import { equalBytes } from "../../kernel/bytes.ts";
+import type { NodeId } from "../../kernel/ids.ts";
 import type { Hello } from "../../runtime/transport/frames.ts";
 import type { Link } from "../../runtime/transport/link.ts";
 import type { PeerHost } from "../sync/host.ts";

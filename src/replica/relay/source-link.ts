@@ -1,5 +1,5 @@
-import { InputError } from "../../core/kernel/assert.ts";
-import { type NodeId, parseNodeId } from "../../core/kernel/ids.ts";
+import { InputError } from "../../kernel/assert.ts";
+import { type NodeId, parseNodeId } from "../../kernel/ids.ts";
 import { FRAME, parseBody } from "../../runtime/transport/frames.ts";
 import { type Instant, shifted } from "../../runtime/transport/instant.ts";
 import type { Link } from "../../runtime/transport/link.ts";

@@ -1,5 +1,5 @@
-import { hasFeature } from "../../core/kernel/features.ts";
-import type { NodeId, Region } from "../../core/kernel/ids.ts";
+import { hasFeature } from "../../kernel/features.ts";
+import type { NodeId, Region } from "../../kernel/ids.ts";
 import { digestOfText } from "../rows/run-table.ts";
 import type { ReplicaSet } from "../types/replica-set.ts";
 

@@ -1,4 +1,4 @@
-import type { NodeId } from "../../core/kernel/ids.ts";
+import type { NodeId } from "../../kernel/ids.ts";
 import { type Neighbour, nearestOf, relayOrder } from "./topology.ts";
 
 // Chooses a follower's upstream owner. The choice has hysteresis: writes go there too, and conditions and jobs hold at

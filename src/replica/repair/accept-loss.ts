@@ -1,6 +1,6 @@
 import type { PartitionState, Row } from "../../../crdt/index.ts";
 import { EMPTY_ROW, isEmptyRow, isPresent, openRow, repairRow, VersionVector } from "../../../crdt/index.ts";
-import { InputError } from "../../core/kernel/assert.ts";
+import { InputError } from "../../kernel/assert.ts";
 import { callRpc } from "../../runtime/transport/rpc.ts";
 import type { RowKey } from "../../storage/store.ts";
 import { isDue } from "../expiry/expiry-index.ts";

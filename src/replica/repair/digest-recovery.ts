@@ -9,7 +9,7 @@ import {
   slotsOf,
   stateOfLeaf,
 } from "../../../crdt/index.ts";
-import { equalBytes } from "../../core/kernel/bytes.ts";
+import { equalBytes } from "../../kernel/bytes.ts";
 import type { Config } from "../../runtime/config/types.ts";
 import type { Env } from "../../runtime/env/env.ts";
 import type { Store } from "../../storage/store.ts";

@@ -1,5 +1,5 @@
 import { type Layout, slotsOf } from "../../../crdt/index.ts";
-import { utf8Length } from "../../core/kernel/bytes.ts";
+import { utf8Length } from "../../kernel/bytes.ts";
 import type { Env } from "../../runtime/env/env.ts";
 import { MAX_FRAME_BYTES } from "../../runtime/transport/frames.ts";
 import type { Store } from "../../storage/store.ts";

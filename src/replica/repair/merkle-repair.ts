@@ -17,8 +17,8 @@ import {
   stateOfLeaf,
   type VersionVector,
 } from "../../../crdt/index.ts";
-import { InputError } from "../../core/kernel/assert.ts";
-import { equalBytes } from "../../core/kernel/bytes.ts";
+import { InputError } from "../../kernel/assert.ts";
+import { equalBytes } from "../../kernel/bytes.ts";
 import type { Env } from "../../runtime/env/env.ts";
 import { callRpc } from "../../runtime/transport/rpc.ts";
 import type { RowKey, Store } from "../../storage/store.ts";

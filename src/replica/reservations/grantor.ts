@@ -1,5 +1,5 @@
 import { VersionVector } from "../../../crdt/index.ts";
-import { toHex } from "../../core/kernel/bytes.ts";
+import { toHex } from "../../kernel/bytes.ts";
 import { pollUntil } from "../../runtime/async/timeout.ts";
 import type { Env } from "../../runtime/env/env.ts";
 import type { RequestOf, ResponseOf } from "../../runtime/transport/rpc.ts";

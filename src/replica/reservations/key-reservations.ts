@@ -1,5 +1,5 @@
 import { VersionVector } from "../../../crdt/index.ts";
-import type { NodeId } from "../../core/kernel/ids.ts";
+import type { NodeId } from "../../kernel/ids.ts";
 import { callRpc } from "../../runtime/transport/rpc.ts";
 import type { RowKey } from "../../storage/store.ts";
 import type { Peers } from "../peers/peers.ts";

@@ -1,4 +1,4 @@
-import { InputError } from "../../core/kernel/assert.ts";
+import { InputError } from "../../kernel/assert.ts";
 import type { RowKey } from "../../storage/store.ts";
 
 // Auxiliary rows hold data that belongs to a record but isn't part of its row: the bytes of documents, and receipts of

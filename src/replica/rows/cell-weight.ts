@@ -1,5 +1,5 @@
 import { countCells, type Row } from "../../../crdt/index.ts";
-import type { MemorySizes } from "../../core/kernel/memory-sizes.ts";
+import type { MemorySizes } from "../../kernel/memory-sizes.ts";
 
 // What decoded rows weigh. A weight is an estimate of bytes in memory.
 

@@ -1,7 +1,7 @@
 import { changesBetween, decodeRow, encodeRow, rowBytesMax, withChanges } from "../../../crdt/index.ts";
-import { InputError } from "../../core/kernel/assert.ts";
-import { hasFeature } from "../../core/kernel/features.ts";
-import { type MemorySizes, sizesOf } from "../../core/kernel/memory-sizes.ts";
+import { InputError } from "../../kernel/assert.ts";
+import { hasFeature } from "../../kernel/features.ts";
+import { type MemorySizes, sizesOf } from "../../kernel/memory-sizes.ts";
 import { Mutex } from "../../storage/mutex.ts";
 import type {
   Commit,

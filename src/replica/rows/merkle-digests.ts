@@ -1,7 +1,7 @@
 import type { Digest } from "../../../crdt/index.ts";
 import { addDigest, digestDelta, NO_DIGEST, readSum } from "../../../crdt/index.ts";
-import { assert } from "../../core/kernel/assert.ts";
-import { Reader, Writer } from "../../core/kernel/bytes.ts";
+import { assert } from "../../kernel/assert.ts";
+import { Reader, Writer } from "../../kernel/bytes.ts";
 
 // The leaves of the Merkle tree, as additive digests that a commit updates without reading other rows.
 

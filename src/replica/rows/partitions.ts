@@ -1,7 +1,7 @@
 import type { Digest, Dot, Layout, PartitionState } from "../../../crdt/index.ts";
 import { decodeEntry, dotKey, emptyPartition, leafOf, VersionVector } from "../../../crdt/index.ts";
-import { present } from "../../core/kernel/assert.ts";
-import type { ActorId, NodeId } from "../../core/kernel/ids.ts";
+import { present } from "../../kernel/assert.ts";
+import type { ActorId, NodeId } from "../../kernel/ids.ts";
 import type { LogRecord, Store, StoreState } from "../../storage/store.ts";
 import type { BadEntry } from "../types/status.ts";
 import { MerkleDigests } from "./merkle-digests.ts";

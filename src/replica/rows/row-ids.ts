@@ -1,7 +1,7 @@
 import type { Layout } from "../../../crdt/index.ts";
 import { hashKey, leafOf, partitionOf, slotOf } from "../../../crdt/index.ts";
-import type { Sha256 } from "../../core/kernel/hashing.ts";
-import { LruMap } from "../../core/kernel/lru-map.ts";
+import type { Sha256 } from "../../kernel/hashing.ts";
+import { LruMap } from "../../kernel/lru-map.ts";
 import type { RowKey } from "../../storage/store.ts";
 import { isAuxRow, recordOfAuxRow } from "./aux-rows.ts";
 

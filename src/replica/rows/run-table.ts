@@ -1,8 +1,8 @@
 import type { ActorIndex, VersionVector } from "../../../crdt/index.ts";
-import { present } from "../../core/kernel/assert.ts";
-import { utf8 } from "../../core/kernel/bytes.ts";
-import { fnv1a, mixed } from "../../core/kernel/hashing.ts";
-import { type ActorId, type NodeId, nodeOfActor } from "../../core/kernel/ids.ts";
+import { present } from "../../kernel/assert.ts";
+import { utf8 } from "../../kernel/bytes.ts";
+import { fnv1a, mixed } from "../../kernel/hashing.ts";
+import { type ActorId, type NodeId, nodeOfActor } from "../../kernel/ids.ts";
 import type { VectorEntry } from "../../storage/store.ts";
 import type { Partition } from "./partitions.ts";
 

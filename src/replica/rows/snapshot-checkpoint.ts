@@ -1,6 +1,6 @@
 import type { ActorIndex, PartitionState } from "../../../crdt/index.ts";
 import { VersionVector } from "../../../crdt/index.ts";
-import { fromBase64Url, Reader, toBase64Url, Writer } from "../../core/kernel/bytes.ts";
+import { fromBase64Url, Reader, toBase64Url, Writer } from "../../kernel/bytes.ts";
 import type { Commit } from "../../storage/store.ts";
 
 // The checkpoint of a snapshot installation, so that it resumes after a crash: the snapshot's vector, and the leaves

@@ -8,9 +8,9 @@ import {
   unpackVectors,
   VersionVector,
 } from "../../../crdt/index.ts";
-import { present } from "../../core/kernel/assert.ts";
-import { hasFeature } from "../../core/kernel/features.ts";
-import type { ActorId } from "../../core/kernel/ids.ts";
+import { present } from "../../kernel/assert.ts";
+import { hasFeature } from "../../kernel/features.ts";
+import type { ActorId } from "../../kernel/ids.ts";
 import type { PackedVectors, StoreState, VectorEntry } from "../../storage/store.ts";
 import type { ReplicaSet } from "../types/replica-set.ts";
 

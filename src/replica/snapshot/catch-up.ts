@@ -1,5 +1,5 @@
 import { type VersionVector, wantsSnapshot } from "../../../crdt/index.ts";
-import type { NodeId } from "../../core/kernel/ids.ts";
+import type { NodeId } from "../../kernel/ids.ts";
 import { Backoff } from "../../runtime/async/backoff.ts";
 import type { Timer } from "../../runtime/env/env.ts";
 import { LinkError, RemoteError } from "../../runtime/transport/link.ts";

@@ -1,6 +1,6 @@
 import { addDigest, readSum, rowInventory, type VersionVector, wantsSnapshot } from "../../../crdt/index.ts";
-import { InputError } from "../../core/kernel/assert.ts";
-import { concatBytes, EMPTY_BYTES, equalBytes } from "../../core/kernel/bytes.ts";
+import { InputError } from "../../kernel/assert.ts";
+import { concatBytes, EMPTY_BYTES, equalBytes } from "../../kernel/bytes.ts";
 import { callRpc } from "../../runtime/transport/rpc.ts";
 import type { StagedLeaf } from "../../storage/store.ts";
 import type { LocatedRow, MerkleRepair, MerkleRepairOptions } from "../repair/merkle-repair.ts";

@@ -1,5 +1,5 @@
 import type { Layout, Taken, VersionVector } from "../../../crdt/index.ts";
-import type { ActorId } from "../../core/kernel/ids.ts";
+import type { ActorId } from "../../kernel/ids.ts";
 import type { Env } from "../../runtime/env/env.ts";
 import type { Store } from "../../storage/store.ts";
 import { type Receipt, readReceipt, receiptBuckets } from "../idempotency/receipts.ts";

@@ -12,8 +12,8 @@ import {
   unsentRow,
   wantsSnapshot,
 } from "../../../crdt/index.ts";
-import { equalBytes } from "../../core/kernel/bytes.ts";
-import { hasFeature } from "../../core/kernel/features.ts";
+import { equalBytes } from "../../kernel/bytes.ts";
+import { hasFeature } from "../../kernel/features.ts";
 import type { Commit } from "../../storage/store.ts";
 import { type GarbledRow, syncAuxRows } from "../repair/aux-row-sync.ts";
 import type { MerkleRepair, MerkleRepairOptions, PeerRow, StoredState } from "../repair/merkle-repair.ts";

@@ -7,8 +7,8 @@ import {
   slotsOf,
   type VersionVector,
 } from "../../../crdt/index.ts";
-import { present } from "../../core/kernel/assert.ts";
-import { equalBytes, toHex } from "../../core/kernel/bytes.ts";
+import { present } from "../../kernel/assert.ts";
+import { equalBytes, toHex } from "../../kernel/bytes.ts";
 import { DamagedError, type Store, type StoredRow, type StoreSnapshot } from "../../storage/store.ts";
 import type { MerkleRepair, MerkleRepairOptions } from "../repair/merkle-repair.ts";
 import { isAuxRow } from "../rows/aux-rows.ts";

@@ -1,6 +1,6 @@
 import { slotsOf, type VersionVector } from "../../../crdt/index.ts";
-import { InputError } from "../../core/kernel/assert.ts";
-import { concatBytes, equalBytes } from "../../core/kernel/bytes.ts";
+import { InputError } from "../../kernel/assert.ts";
+import { concatBytes, equalBytes } from "../../kernel/bytes.ts";
 import type { Timer } from "../../runtime/env/env.ts";
 import { MAX_FRAME_BYTES } from "../../runtime/transport/frames.ts";
 import { DamagedError, type StoredRow, type StoreSnapshot } from "../../storage/store.ts";

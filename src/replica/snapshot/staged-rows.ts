@@ -1,5 +1,5 @@
-import { assert } from "../../core/kernel/assert.ts";
-import { concatBytes, Reader, Writer } from "../../core/kernel/bytes.ts";
+import { assert } from "../../kernel/assert.ts";
+import { concatBytes, Reader, Writer } from "../../kernel/bytes.ts";
 import type { WireRow } from "../sync/messages.ts";
 
 // The encoding of a snapshot's rows in the staging area, between download and installation.

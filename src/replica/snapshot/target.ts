@@ -1,6 +1,6 @@
 import { ShortVectors, type VersionVector } from "../../../crdt/index.ts";
-import { InputError } from "../../core/kernel/assert.ts";
-import { fromBase64Url, toBase64Url } from "../../core/kernel/bytes.ts";
+import { InputError } from "../../kernel/assert.ts";
+import { fromBase64Url, toBase64Url } from "../../kernel/bytes.ts";
 import type { Commit } from "../../storage/store.ts";
 import type { Partition } from "../rows/partitions.ts";
 import { TARGET_POSITIONS_MAX } from "../sync/messages.ts";

@@ -1,4 +1,4 @@
-import { hasFeature } from "../../core/kernel/features.ts";
+import { hasFeature } from "../../kernel/features.ts";
 import { isRelayed } from "../relay/topology.ts";
 import { DETOURS_MAX } from "../sync/messages.ts";
 import type { ReplicaSet } from "../types/replica-set.ts";

@@ -1,5 +1,5 @@
-import { InputError } from "../../core/kernel/assert.ts";
-import type { NodeId } from "../../core/kernel/ids.ts";
+import { InputError } from "../../kernel/assert.ts";
+import type { NodeId } from "../../kernel/ids.ts";
 import type { Env, Timer } from "../../runtime/env/env.ts";
 import { LinkError, RemoteError } from "../../runtime/transport/link.ts";
 import { callRpc } from "../../runtime/transport/rpc.ts";

@@ -1,6 +1,6 @@
 import { VersionVector } from "../../../crdt/index.ts";
-import { InputError } from "../../core/kernel/assert.ts";
-import { EMPTY_BYTES, utf8 } from "../../core/kernel/bytes.ts";
+import { InputError } from "../../kernel/assert.ts";
+import { EMPTY_BYTES, utf8 } from "../../kernel/bytes.ts";
 import type { BufferedResponse } from "../../runtime/env/env.ts";
 import { LinkError } from "../../runtime/transport/link.ts";
 import { callRpc, type RequestOf, type ResponseOf } from "../../runtime/transport/rpc.ts";

@@ -1,8 +1,8 @@
 import type { VersionVector } from "../../../crdt/index.ts";
 import { firstToAsk } from "../../../crdt/index.ts";
-import { InputError } from "../../core/kernel/assert.ts";
-import { type ActorId, type NodeId, nodeOfActor } from "../../core/kernel/ids.ts";
-import { sizesOf } from "../../core/kernel/memory-sizes.ts";
+import { InputError } from "../../kernel/assert.ts";
+import { type ActorId, type NodeId, nodeOfActor } from "../../kernel/ids.ts";
+import { sizesOf } from "../../kernel/memory-sizes.ts";
 import { type Link, LinkError } from "../../runtime/transport/link.ts";
 import { callRpc } from "../../runtime/transport/rpc.ts";
 import { CausalPull, type FetchPage, newPages, type Pages } from "./causal-pull.ts";

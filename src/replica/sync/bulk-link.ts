@@ -1,4 +1,4 @@
-import { InputError } from "../../core/kernel/assert.ts";
+import { InputError } from "../../kernel/assert.ts";
 import { Backoff, type BackoffState } from "../../runtime/async/backoff.ts";
 import type { Env } from "../../runtime/env/env.ts";
 import { type Link, LinkError } from "../../runtime/transport/link.ts";

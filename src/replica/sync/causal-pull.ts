@@ -1,7 +1,7 @@
 import { type Dot, decodeEntry, type Entry, lastSeq, missingBase } from "../../../crdt/index.ts";
-import type { ActorId } from "../../core/kernel/ids.ts";
-import { LruMap } from "../../core/kernel/lru-map.ts";
-import type { MemorySizes } from "../../core/kernel/memory-sizes.ts";
+import type { ActorId } from "../../kernel/ids.ts";
+import { LruMap } from "../../kernel/lru-map.ts";
+import type { MemorySizes } from "../../kernel/memory-sizes.ts";
 import { checkGroup } from "./entries.ts";
 import type { PeerHost } from "./host.ts";
 

@@ -2,9 +2,9 @@ import { addDigest, readSum, type VersionVector } from "../../../crdt/index.ts";
 import { childSums, type LeafSums } from "../../../gossip/antientropy/merkle.ts";
 import type { Standing, SyncHost, SyncMessage } from "../../../gossip/antientropy/session.ts";
 import { answerSync, HASH_BYTES } from "../../../gossip/antientropy/session.ts";
-import { InputError, present } from "../../core/kernel/assert.ts";
-import { concatBytes } from "../../core/kernel/bytes.ts";
-import type { Sha256 } from "../../core/kernel/hashing.ts";
+import { InputError, present } from "../../kernel/assert.ts";
+import { concatBytes } from "../../kernel/bytes.ts";
+import type { Sha256 } from "../../kernel/hashing.ts";
 import type { Partition } from "../rows/partitions.ts";
 
 // This node's side of each comparison in anti-entropy: the hashes of its vectors, and its Merkle sums.

@@ -1,8 +1,8 @@
 import { VersionVector } from "../../../crdt/index.ts";
-import { InputError } from "../../core/kernel/assert.ts";
-import type { ActorId, NodeId } from "../../core/kernel/ids.ts";
-import { nodeOfActor, parseActorId } from "../../core/kernel/ids.ts";
-import { sizesOf } from "../../core/kernel/memory-sizes.ts";
+import { InputError } from "../../kernel/assert.ts";
+import type { ActorId, NodeId } from "../../kernel/ids.ts";
+import { nodeOfActor, parseActorId } from "../../kernel/ids.ts";
+import { sizesOf } from "../../kernel/memory-sizes.ts";
 import type { Timer } from "../../runtime/env/env.ts";
 import { parseBody } from "../../runtime/transport/frames.ts";
 import type { Link } from "../../runtime/transport/link.ts";

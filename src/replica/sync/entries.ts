@@ -1,6 +1,6 @@
 import type { Entry } from "../../../crdt/index.ts";
 import { decodeEntry } from "../../../crdt/index.ts";
-import { InputError } from "../../core/kernel/assert.ts";
+import { InputError } from "../../kernel/assert.ts";
 
 // Decodes and validates the log entries that peers send, in batches that don't hold up the event loop for long.
 

@@ -1,4 +1,4 @@
-import type { ActorId } from "../../core/kernel/ids.ts";
+import type { ActorId } from "../../kernel/ids.ts";
 
 // Remembers which entries anti-entropy rounds found missing, to distinguish entries in flight from entries that no node
 // is sending.

@@ -1,6 +1,6 @@
 import type { VersionVector } from "../../../crdt/index.ts";
 import type { SyncHost } from "../../../gossip/antientropy/session.ts";
-import type { NodeId } from "../../core/kernel/ids.ts";
+import type { NodeId } from "../../kernel/ids.ts";
 import type { Address, Env } from "../../runtime/env/env.ts";
 import type { Hello } from "../../runtime/transport/frames.ts";
 import type { ClockExchange, Link } from "../../runtime/transport/link.ts";

@@ -1,7 +1,7 @@
 import { VersionVector } from "../../../crdt/index.ts";
 import type { SyncMessage } from "../../../gossip/antientropy/session.ts";
-import { InputError } from "../../core/kernel/assert.ts";
-import { parseActorId } from "../../core/kernel/ids.ts";
+import { InputError } from "../../kernel/assert.ts";
+import { parseActorId } from "../../kernel/ids.ts";
 import { type Hello, parseBody } from "../../runtime/transport/frames.ts";
 import type { Link } from "../../runtime/transport/link.ts";
 import type { LinkUser, PeerService } from "../../runtime/transport/listener.ts";

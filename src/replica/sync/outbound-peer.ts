@@ -1,8 +1,8 @@
 import type { VersionVector } from "../../../crdt/index.ts";
 import type { SyncEffect, SyncMessage, SyncRequest } from "../../../gossip/antientropy/session.ts";
 import { SyncSession } from "../../../gossip/antientropy/session.ts";
-import { InputError, present } from "../../core/kernel/assert.ts";
-import type { NodeId, Region } from "../../core/kernel/ids.ts";
+import { InputError, present } from "../../kernel/assert.ts";
+import type { NodeId, Region } from "../../kernel/ids.ts";
 import type { Address, Env, Timer } from "../../runtime/env/env.ts";
 import { formatAddress } from "../../runtime/env/env.ts";
 import { FRAME, MAX_FRAME_BYTES } from "../../runtime/transport/frames.ts";

@@ -1,6 +1,6 @@
 import { VersionVector } from "../../../crdt/index.ts";
-import { InputError } from "../../core/kernel/assert.ts";
-import type { NodeId } from "../../core/kernel/ids.ts";
+import { InputError } from "../../kernel/assert.ts";
+import type { NodeId } from "../../kernel/ids.ts";
 import type { Hello, Welcome } from "../../runtime/transport/frames.ts";
 import { callRpc, type Requester } from "../../runtime/transport/rpc.ts";
 import type { PeerHost } from "./host.ts";

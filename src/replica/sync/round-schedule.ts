@@ -1,4 +1,4 @@
-import type { NodeId, Region } from "../../core/kernel/ids.ts";
+import type { NodeId, Region } from "../../kernel/ids.ts";
 import type { Clock } from "../../runtime/env/env.ts";
 import { isFullMesh } from "../relay/topology.ts";
 import type { ReplicaSet } from "../types/replica-set.ts";

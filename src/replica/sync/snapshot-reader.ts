@@ -1,6 +1,6 @@
-import { InputError } from "../../core/kernel/assert.ts";
-import { concatBytes } from "../../core/kernel/bytes.ts";
-import type { MemorySizes } from "../../core/kernel/memory-sizes.ts";
+import { InputError } from "../../kernel/assert.ts";
+import { concatBytes } from "../../kernel/bytes.ts";
+import type { MemorySizes } from "../../kernel/memory-sizes.ts";
 import type { Clock, Env } from "../../runtime/env/env.ts";
 import type { Link } from "../../runtime/transport/link.ts";
 import { callRpc } from "../../runtime/transport/rpc.ts";

@@ -1,8 +1,8 @@
 import type { VersionVector } from "../../../crdt/index.ts";
-import { InputError } from "../../core/kernel/assert.ts";
-import { Reader, utf8, Writer } from "../../core/kernel/bytes.ts";
-import { fnv1a } from "../../core/kernel/hashing.ts";
-import { type ActorId, type NodeId, parseActorId } from "../../core/kernel/ids.ts";
+import { InputError } from "../../kernel/assert.ts";
+import { Reader, utf8, Writer } from "../../kernel/bytes.ts";
+import { fnv1a } from "../../kernel/hashing.ts";
+import { type ActorId, type NodeId, parseActorId } from "../../kernel/ids.ts";
 import type { RunTable } from "../rows/run-table.ts";
 
 // Transfers a peer's version vectors as a difference from this node's. The request has one digest for the earlier runs

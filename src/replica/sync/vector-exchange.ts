@@ -1,6 +1,6 @@
 import { type ActorIndex, ShortVectors, VersionVector } from "../../../crdt/index.ts";
-import { InputError, present } from "../../core/kernel/assert.ts";
-import type { NodeId } from "../../core/kernel/ids.ts";
+import { InputError, present } from "../../kernel/assert.ts";
+import type { NodeId } from "../../kernel/ids.ts";
 import { LinkError } from "../../runtime/transport/link.ts";
 import { callRpc, type Requester } from "../../runtime/transport/rpc.ts";
 import { Mutex } from "../../storage/mutex.ts";

@@ -1,5 +1,5 @@
 import type { ActorIndex, VersionVector } from "../../../crdt/index.ts";
-import type { ActorId } from "../../core/kernel/ids.ts";
+import type { ActorId } from "../../kernel/ids.ts";
 
 // A session token with many writers names each run only by the four random bytes of its actor. The node that reads the
 // token may not know that run yet, so the vector keeps a placeholder, and each comparison looks up the run again.

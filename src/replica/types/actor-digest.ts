@@ -1,6 +1,6 @@
 import type { ActorIndex, VersionVector } from "../../../crdt/index.ts";
-import { mixed } from "../../core/kernel/hashing.ts";
-import { nodeOfActor, startOfActor } from "../../core/kernel/ids.ts";
+import { mixed } from "../../kernel/hashing.ts";
+import { nodeOfActor, startOfActor } from "../../kernel/ids.ts";
 import { randomOfActor } from "./abbreviated-actors.ts";
 
 // A digest of retired actors, by which a node checks that it has exactly the entries that the cluster agreed on.

@@ -1,4 +1,4 @@
-import { InputError } from "../../core/kernel/assert.ts";
+import { InputError } from "../../kernel/assert.ts";
 
 // A replica's local view of bucket settings, so that a write checks them without asking the control plane (I10).
 

@@ -17,8 +17,8 @@ import type {
 } from "../../../crdt/index.ts";
 import { dotKey } from "../../../crdt/index.ts";
 import type { OfflineWrite } from "../../core/conflicts/offline-timestamps.ts";
-import type { NodeId } from "../../core/kernel/ids.ts";
-import type { Span } from "../../core/kernel/span.ts";
+import type { NodeId } from "../../kernel/ids.ts";
+import type { Span } from "../../kernel/span.ts";
 import type { RowKey } from "../../storage/store.ts";
 import type { Receipt } from "../idempotency/receipts.ts";
 

@@ -1,7 +1,7 @@
-import { assert } from "../../core/kernel/assert.ts";
-import { hasFeature } from "../../core/kernel/features.ts";
-import type { NodeId, Region } from "../../core/kernel/ids.ts";
 import type { ControlState } from "../../core/metadata/state.ts";
+import { assert } from "../../kernel/assert.ts";
+import { hasFeature } from "../../kernel/features.ts";
+import type { NodeId, Region } from "../../kernel/ids.ts";
 import type { Address } from "../../runtime/env/env.ts";
 import { BucketRules } from "./bucket-rules.ts";
 import { AwaitedHomes, AwaitedKeys } from "./metadata-gates.ts";

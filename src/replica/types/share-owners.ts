@@ -1,5 +1,5 @@
 import { decodeRow, runOf } from "../../../crdt/index.ts";
-import { type ActorId, parseActorId, startOfActor } from "../../core/kernel/ids.ts";
+import { type ActorId, parseActorId, startOfActor } from "../../kernel/ids.ts";
 
 // Pure functions that decide which escrow shares of bounded counters may be spent. The share itself doesn't say: only
 // the node of its run knows, and only in that replica (replica/write/own-actors.ts). So a share that moves to another

@@ -1,6 +1,6 @@
 import type { VersionVector } from "../../../crdt/index.ts";
-import type { Histogram } from "../../core/kernel/histogram.ts";
-import type { ActorId, NodeId, Region } from "../../core/kernel/ids.ts";
+import type { Histogram } from "../../kernel/histogram.ts";
+import type { ActorId, NodeId, Region } from "../../kernel/ids.ts";
 import type { BackoffState } from "../../runtime/async/backoff.ts";
 import type { RowKey } from "../../storage/store.ts";
 

@@ -1,6 +1,6 @@
 import { type Entry, lastSeq } from "../../../crdt/index.ts";
-import { LruMap } from "../../core/kernel/lru-map.ts";
-import { failedWith, type Span, type Spans } from "../../core/kernel/span.ts";
+import { LruMap } from "../../kernel/lru-map.ts";
+import { failedWith, type Span, type Spans } from "../../kernel/span.ts";
 import type { LogRecord } from "../../storage/store.ts";
 
 // Propagation of trace context through replication, so that a trace shows when a write reached each node.

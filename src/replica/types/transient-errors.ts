@@ -1,4 +1,4 @@
-import { InputError } from "../../core/kernel/assert.ts";
+import { InputError } from "../../kernel/assert.ts";
 import { LinkError } from "../../runtime/transport/link.ts";
 import { DamagedError, DiskFullError, StoreFailedError } from "../../storage/store.ts";
 import { Unavailable } from "./unavailable.ts";

@@ -1,6 +1,6 @@
 import { type ActorIndex, groupsOf, VectorDigest, VersionVector } from "../../../crdt/index.ts";
-import { mixed } from "../../core/kernel/hashing.ts";
-import { type ActorId, nodeOfActor } from "../../core/kernel/ids.ts";
+import { mixed } from "../../kernel/hashing.ts";
+import { type ActorId, nodeOfActor } from "../../kernel/ids.ts";
 import { placeholderOf, randomOfActor, runWithRandom } from "./abbreviated-actors.ts";
 import type { PartitionSeen } from "./records.ts";
 

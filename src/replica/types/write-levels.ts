@@ -1,10 +1,10 @@
-import type { Amount, Level } from "../../core/kernel/consistency-levels.ts";
-import type { NodeId, Region } from "../../core/kernel/ids.ts";
+import type { Amount, Level } from "../../kernel/consistency-levels.ts";
+import type { NodeId, Region } from "../../kernel/ids.ts";
 import type { Owner } from "./replica-set.ts";
 
 // Evaluates a consistency level: do the owners that have a write make up the quorum that it asks for?
 
-export { type Level, levelName, levelOf } from "../../core/kernel/consistency-levels.ts";
+export { type Level, levelName, levelOf } from "../../kernel/consistency-levels.ts";
 
 export interface Placed {
   readonly owners: readonly Pick<Owner, "id" | "region">[];

@@ -1,6 +1,6 @@
-import { InputError } from "../../core/kernel/assert.ts";
-import { Reader, Writer } from "../../core/kernel/bytes.ts";
-import { type NodeId, nodeOfActor, parseActorId } from "../../core/kernel/ids.ts";
+import { InputError } from "../../kernel/assert.ts";
+import { Reader, Writer } from "../../kernel/bytes.ts";
+import { type NodeId, nodeOfActor, parseActorId } from "../../kernel/ids.ts";
 import type { RunSeqs } from "../rows/run-table.ts";
 
 // A watermark on the wire: what its writer had committed at one moment. It names only what has changed since the last

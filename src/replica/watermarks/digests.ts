@@ -1,4 +1,4 @@
-import type { ActorId, NodeId } from "../../core/kernel/ids.ts";
+import type { ActorId, NodeId } from "../../kernel/ids.ts";
 import { addDigests, digestOfText, type RunTable } from "../rows/run-table.ts";
 import type { ReplicaSet } from "../types/replica-set.ts";
 

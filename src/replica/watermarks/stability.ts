@@ -1,5 +1,5 @@
 import type { VersionVector } from "../../../crdt/index.ts";
-import type { NodeId } from "../../core/kernel/ids.ts";
+import type { NodeId } from "../../kernel/ids.ts";
 import type { Clock } from "../../runtime/env/env.ts";
 import { ageMs, type Instant, instantOf } from "../../runtime/transport/instant.ts";
 import type { Partition } from "../rows/partitions.ts";

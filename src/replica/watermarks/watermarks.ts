@@ -1,5 +1,5 @@
-import { hasFeature } from "../../core/kernel/features.ts";
-import type { ActorId, NodeId } from "../../core/kernel/ids.ts";
+import { hasFeature } from "../../kernel/features.ts";
+import type { ActorId, NodeId } from "../../kernel/ids.ts";
 import type { Env } from "../../runtime/env/env.ts";
 import { ageMs, type Instant, instantOf } from "../../runtime/transport/instant.ts";
 import type { Partition } from "../rows/partitions.ts";

@@ -9,7 +9,7 @@ import {
   replacingOps,
   type VersionVector,
 } from "../../../crdt/index.ts";
-import { ProblemError } from "../../core/kernel/problem-error.ts";
+import { ProblemError } from "../../kernel/problem-error.ts";
 import { type ClientWrite, hasSeen } from "../types/records.ts";
 import { Lacking } from "./causal-wait.ts";
 import { earlierCounts } from "./earlier-sums.ts";

@@ -1,5 +1,5 @@
 import { type Group, MAX_EARLY_REMOVES, MAX_GROUP, type SeqRange } from "../../../crdt/index.ts";
-import { InputError, InternalError } from "../../core/kernel/assert.ts";
+import { InputError, InternalError } from "../../kernel/assert.ts";
 import type { LogRecord } from "../../storage/store.ts";
 import type { Transaction } from "./transaction.ts";
 

@@ -1,7 +1,7 @@
 import type { BackOp, Content, Op } from "../../../crdt/index.ts";
 import { BRINGS_VALUES, slotTypeOf, slotTypeOfOp } from "../../../crdt/index.ts";
-import { InputError } from "../../core/kernel/assert.ts";
-import { isMarkKey, UPLOAD_KEYS } from "../../core/kernel/device-mark-keys.ts";
+import { InputError } from "../../kernel/assert.ts";
+import { isMarkKey, UPLOAD_KEYS } from "../../kernel/device-mark-keys.ts";
 import { isHoldType } from "../escrow/hold.ts";
 import { type BucketRule, mustBeOpen } from "../types/bucket-rules.ts";
 import type { ClientWrite } from "../types/records.ts";

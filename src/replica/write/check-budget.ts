@@ -1,4 +1,4 @@
-import { InputError } from "../../core/kernel/assert.ts";
+import { InputError } from "../../kernel/assert.ts";
 import { Unavailable } from "../types/unavailable.ts";
 
 // Limits the steps (runtime/async/counted-work.ts) that the schema checks of one request take at one shard. The check

@@ -15,7 +15,7 @@ import {
   withWaiting,
 } from "../../../crdt/index.ts";
 import { withTraces, writerOf } from "../../core/conflicts/field-provenance.ts";
-import { hasFeature } from "../../core/kernel/features.ts";
+import { hasFeature } from "../../kernel/features.ts";
 import { dotsOfSeenShares } from "../escrow/moved-shares.ts";
 import { opsWithOpening } from "../escrow/new-stock.ts";
 import { alikeOf } from "../idempotency/deduplication.ts";

@@ -14,8 +14,8 @@ import {
 } from "../../../crdt/index.ts";
 import { withDates } from "../../core/conflicts/offline-timestamps.ts";
 import { mustReachCounts } from "../../core/conflicts/redis-numbers.ts";
-import { InputError } from "../../core/kernel/assert.ts";
-import { hasFeature } from "../../core/kernel/features.ts";
+import { InputError } from "../../kernel/assert.ts";
+import { hasFeature } from "../../kernel/features.ts";
 import { mustLeaveHolds } from "../escrow/hold.ts";
 import { checkSame } from "../idempotency/deduplication.ts";
 import type { Receipt } from "../idempotency/receipts.ts";

@@ -1,4 +1,4 @@
-import type { NodeId } from "../../core/kernel/ids.ts";
+import type { NodeId } from "../../kernel/ids.ts";
 import type { Instant } from "../../runtime/transport/instant.ts";
 import type { ClockExchange } from "../../runtime/transport/link.ts";
 

@@ -1,9 +1,9 @@
 import type { Cell, DotKey, Entry, Life, Row, Stamp, TakenStock } from "../../../crdt/index.ts";
 import { compareDots, decodeRow, dotKey, encodeRow, parseDotKey, splitCell } from "../../../crdt/index.ts";
 import { type Conflict, conflictId, conflictsOf } from "../../core/conflicts/conflict.ts";
-import { fromBase64Url, fromUtf8, toBase64Url, utf8 } from "../../core/kernel/bytes.ts";
-import type { Sha256 } from "../../core/kernel/hashing.ts";
-import { type NodeId, nodeOfActor } from "../../core/kernel/ids.ts";
+import { fromBase64Url, fromUtf8, toBase64Url, utf8 } from "../../kernel/bytes.ts";
+import type { Sha256 } from "../../kernel/hashing.ts";
+import { type NodeId, nodeOfActor } from "../../kernel/ids.ts";
 import type { JournalRecord } from "../../storage/store.ts";
 
 // The records of the conflict journal, an audit trail of how each conflict was opened, changed and resolved.

@@ -3,8 +3,8 @@ import { coexistingValuesOf, findCells, lifeOf, mayHide, onceOf, takenBy, withou
 import { conflictsOf } from "../../core/conflicts/conflict.ts";
 import { noteConflictFree, staysConflictFree } from "../../core/conflicts/conflict-free-cache.ts";
 import { conflictIndexEntryOf } from "../../core/conflicts/index-entry.ts";
-import type { Sha256 } from "../../core/kernel/hashing.ts";
-import { type NodeId, nodeOfActor } from "../../core/kernel/ids.ts";
+import type { Sha256 } from "../../kernel/hashing.ts";
+import { type NodeId, nodeOfActor } from "../../kernel/ids.ts";
 import type { Commit, RowKey } from "../../storage/store.ts";
 import { type ConflictState, conflictState, journalRecord, takenRecord } from "./conflict-journal.ts";
 

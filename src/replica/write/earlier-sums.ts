@@ -1,5 +1,5 @@
 import { type CountRange, countersAmong, idOfText, type Row, rangesOfSums, runsOf } from "../../../crdt/index.ts";
-import { type ActorId, nodeOfActor, startOfActor } from "../../core/kernel/ids.ts";
+import { type ActorId, nodeOfActor, startOfActor } from "../../kernel/ids.ts";
 
 // Names the counts of a record in a space that doesn't grow with restarts.
 //

@@ -17,7 +17,7 @@ import {
   type Seen,
   samePath,
 } from "../../../crdt/index.ts";
-import { ProblemError } from "../../core/kernel/problem-error.ts";
+import { ProblemError } from "../../kernel/problem-error.ts";
 import type { ClientWrite } from "../types/records.ts";
 
 // What a client's write must do if a counter of its record has a fold or a fold intent, and the errors if it can't

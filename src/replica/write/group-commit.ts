@@ -1,4 +1,4 @@
-import { InputError } from "../../core/kernel/assert.ts";
+import { InputError } from "../../kernel/assert.ts";
 import { DiskFullError } from "../../storage/store.ts";
 import { diskFull } from "../limits/disk-space.ts";
 import { Unavailable } from "../types/unavailable.ts";

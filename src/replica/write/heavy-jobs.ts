@@ -1,6 +1,6 @@
 import { decodeEntry, decodeRow, type Entry, encodeEntry, encodeRow, type Row } from "../../../crdt/index.ts";
-import { InputError } from "../../core/kernel/assert.ts";
-import { isMarkKey } from "../../core/kernel/device-mark-keys.ts";
+import { InputError } from "../../kernel/assert.ts";
+import { isMarkKey } from "../../kernel/device-mark-keys.ts";
 import { rowId } from "../rows/row-ids.ts";
 import type { Accepted, BatchJob, Received } from "./jobs.ts";
 

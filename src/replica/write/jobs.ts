@@ -1,5 +1,5 @@
 import type { Digest, Entry, Row, VersionVector } from "../../../crdt/index.ts";
-import type { ActorId } from "../../core/kernel/ids.ts";
+import type { ActorId } from "../../kernel/ids.ts";
 import type { Receipt } from "../idempotency/receipts.ts";
 import type { KeyLocation } from "../rows/row-ids.ts";
 import type { Program } from "../types/program.ts";

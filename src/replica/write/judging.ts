@@ -1,5 +1,5 @@
 import { applyEntry, closeRow, copyPartition, type Entry, type LifeWish, openRow } from "../../../crdt/index.ts";
-import { InputError } from "../../core/kernel/assert.ts";
+import { InputError } from "../../kernel/assert.ts";
 import type { ClientWrite, Judge, WriteEffect } from "../types/records.ts";
 import { Lacking } from "./causal-wait.ts";
 import type { Transaction, WorkingRow } from "./transaction.ts";

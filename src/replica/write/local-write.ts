@@ -1,6 +1,6 @@
 import { type Dot, type Entry, type Hlc, MAX_REMOVES, needsIncarnations, type Stamp } from "../../../crdt/index.ts";
-import { hasFeature } from "../../core/kernel/features.ts";
-import type { ActorId } from "../../core/kernel/ids.ts";
+import { hasFeature } from "../../kernel/features.ts";
+import type { ActorId } from "../../kernel/ids.ts";
 import type { ClientWrite, Write } from "../types/records.ts";
 import { Unavailable } from "../types/unavailable.ts";
 import { stampWithIncarnations } from "./exact-plan.ts";

@@ -1,6 +1,6 @@
 import type { Dot, VersionVector } from "../../../crdt/index.ts";
-import { present } from "../../core/kernel/assert.ts";
-import { type ActorId, type NodeId, nodeOfActor, startOfActor } from "../../core/kernel/ids.ts";
+import { present } from "../../kernel/assert.ts";
+import { type ActorId, type NodeId, nodeOfActor, startOfActor } from "../../kernel/ids.ts";
 import type { Commit } from "../../storage/store.ts";
 import type { Partition } from "../rows/partitions.ts";
 import { NOBODY, type ShareOwnership } from "../types/share-owners.ts";

@@ -1,5 +1,5 @@
 import type { Dot } from "../../../crdt/index.ts";
-import { LruMap } from "../../core/kernel/lru-map.ts";
+import { LruMap } from "../../kernel/lru-map.ts";
 
 // Remembers for each record the last idempotent request that another node accepted. A local write to the record depends
 // on that request (`Entry.after`).

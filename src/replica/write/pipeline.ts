@@ -1,9 +1,9 @@
 import type { Entry, Hlc, Stamp, VersionVector } from "../../../crdt/index.ts";
 import { decodeRow, EMPTY_ROW, HLC_ZERO, leafOf, stateOfLeaf } from "../../../crdt/index.ts";
-import { present } from "../../core/kernel/assert.ts";
-import { Histogram } from "../../core/kernel/histogram.ts";
-import type { ActorId, NodeId } from "../../core/kernel/ids.ts";
-import { sizesOf } from "../../core/kernel/memory-sizes.ts";
+import { present } from "../../kernel/assert.ts";
+import { Histogram } from "../../kernel/histogram.ts";
+import type { ActorId, NodeId } from "../../kernel/ids.ts";
+import { sizesOf } from "../../kernel/memory-sizes.ts";
 import type { Env } from "../../runtime/env/env.ts";
 import type { Commit, LogRecord, RowKey, SavedSums, Store, StoreState } from "../../storage/store.ts";
 import { commitOf, DiskFullError } from "../../storage/store.ts";

@@ -13,9 +13,9 @@ import {
   stateOfLeaf,
   tanglesIn,
 } from "../../../crdt/index.ts";
-import { InputError } from "../../core/kernel/assert.ts";
-import type { ActorId, NodeId } from "../../core/kernel/ids.ts";
-import { startOfActor } from "../../core/kernel/ids.ts";
+import { InputError } from "../../kernel/assert.ts";
+import type { ActorId, NodeId } from "../../kernel/ids.ts";
+import { startOfActor } from "../../kernel/ids.ts";
 import { stepsCounted, type Turns, turnsOf } from "../../runtime/async/counted-work.ts";
 import type { Env } from "../../runtime/env/env.ts";
 import type { RowKey, Store } from "../../storage/store.ts";

@@ -1,4 +1,4 @@
-import { InputError, InternalError } from "../../core/kernel/assert.ts";
+import { InputError, InternalError } from "../../kernel/assert.ts";
 import type { RowKey } from "../../storage/store.ts";
 import { rowId } from "../rows/row-ids.ts";
 import type { Program, ProgramRows } from "../types/program.ts";

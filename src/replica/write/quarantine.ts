@@ -1,5 +1,5 @@
 import { type Entry, lastSeq, type PartitionState } from "../../../crdt/index.ts";
-import type { ActorId } from "../../core/kernel/ids.ts";
+import type { ActorId } from "../../kernel/ids.ts";
 import type { Partition } from "../rows/partitions.ts";
 import type { BadEntry } from "../types/status.ts";
 

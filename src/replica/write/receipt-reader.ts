@@ -1,5 +1,5 @@
 import type { Entry } from "../../../crdt/index.ts";
-import { toHex } from "../../core/kernel/bytes.ts";
+import { toHex } from "../../kernel/bytes.ts";
 import type { RowKey, Store } from "../../storage/store.ts";
 import { joinReceipts } from "../idempotency/deduplication.ts";
 import { RECEIPTS_MAX } from "../idempotency/duplicate-cycles.ts";

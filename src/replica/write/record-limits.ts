@@ -8,7 +8,7 @@ import {
   type RegisterContent,
   type Row,
 } from "../../../crdt/index.ts";
-import { InputError } from "../../core/kernel/assert.ts";
+import { InputError } from "../../kernel/assert.ts";
 import type { Limits } from "../../runtime/config/types.ts";
 import { MAX_FRAME_BYTES } from "../../runtime/transport/frames.ts";
 import { checkGrowth, checkRowSize } from "../limits/admission.ts";

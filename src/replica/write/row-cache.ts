@@ -1,7 +1,7 @@
 import type { Row } from "../../../crdt/index.ts";
 import { countCells, decodeRow, EMPTY_ROW } from "../../../crdt/index.ts";
-import { LruMap } from "../../core/kernel/lru-map.ts";
-import { type MemorySizes, sizesOf } from "../../core/kernel/memory-sizes.ts";
+import { LruMap } from "../../kernel/lru-map.ts";
+import { type MemorySizes, sizesOf } from "../../kernel/memory-sizes.ts";
 import type { Limits } from "../../runtime/config/types.ts";
 import type { Env } from "../../runtime/env/env.ts";
 import { Mutex } from "../../storage/mutex.ts";

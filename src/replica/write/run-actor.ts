@@ -1,5 +1,5 @@
-import type { ActorId, NodeId } from "../../core/kernel/ids.ts";
-import { makeActorId } from "../../core/kernel/ids.ts";
+import type { ActorId, NodeId } from "../../kernel/ids.ts";
+import { makeActorId } from "../../kernel/ids.ts";
 import type { Env } from "../../runtime/env/env.ts";
 import type { Commit } from "../../storage/store.ts";
 import { countsSince } from "./own-actors.ts";

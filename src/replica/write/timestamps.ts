@@ -1,6 +1,6 @@
 import type { Hlc, Stamp } from "../../../crdt/index.ts";
 import { HLC_ZERO, tickHlc } from "../../../crdt/index.ts";
-import type { NodeId } from "../../core/kernel/ids.ts";
+import type { NodeId } from "../../kernel/ids.ts";
 import type { Env } from "../../runtime/env/env.ts";
 import type { Instant } from "../../runtime/transport/instant.ts";
 import type { ClockExchange } from "../../runtime/transport/link.ts";

@@ -34,8 +34,8 @@ import {
   stateOfLeaf,
 } from "../../../crdt/index.ts";
 import type { Policies } from "../../core/conflicts/policy.ts";
-import { present } from "../../core/kernel/assert.ts";
-import type { Sha256 } from "../../core/kernel/hashing.ts";
+import { present } from "../../kernel/assert.ts";
+import type { Sha256 } from "../../kernel/hashing.ts";
 import type { Limits } from "../../runtime/config/types.ts";
 import type { Commit, LogRecord, RowKey } from "../../storage/store.ts";
 import { mergeRows } from "../escrow/merge-index.ts";

@@ -1,5 +1,5 @@
 import { type Cell, cellsMetBy, type Dot, hasKind, type Row, replacingOps, runsOf } from "../../../crdt/index.ts";
-import { ProblemError } from "../../core/kernel/problem-error.ts";
+import { ProblemError } from "../../kernel/problem-error.ts";
 import { type ClientWrite, hasSeen } from "../types/records.ts";
 import { mayRemoveCounts } from "./abridged-context.ts";
 

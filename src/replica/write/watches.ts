@@ -3,7 +3,7 @@ import type { Policies, Policy } from "../../core/conflicts/policy.ts";
 import { project } from "../../core/conflicts/projection.ts";
 import { POLICY_AUTHOR } from "../../core/conflicts/settled.ts";
 import { isSame, shownExpiryOf } from "../../core/conflicts/shown-expiry.ts";
-import { LruMap } from "../../core/kernel/lru-map.ts";
+import { LruMap } from "../../kernel/lru-map.ts";
 import type { Env } from "../../runtime/env/env.ts";
 import type { RowKey } from "../../storage/store.ts";
 import type { ExpiryFilter, Shown } from "../expiry/expiry-filter.ts";

@@ -1,4 +1,4 @@
-import { levelName, PLAIN_LEVELS } from "../../core/kernel/consistency-levels.ts";
+import { levelName, PLAIN_LEVELS } from "../../kernel/consistency-levels.ts";
 import { type Environment, isOn, listedFounders } from "./listed-nodes.ts";
 import type { Values } from "./settings.ts";
 

@@ -1,5 +1,5 @@
 import { ipToBytes, isWildcard, PROFILES, type Profile, profileProblems } from "../../../gossip/index.ts";
-import { isLoopbackHost } from "../../core/kernel/host-port.ts";
+import { isLoopbackHost } from "../../kernel/host-port.ts";
 import { formatAddress } from "../env/env.ts";
 import { electionProblems } from "./election.ts";
 import { exposureProblems, impliedNames } from "./listeners.ts";

@@ -1,4 +1,4 @@
-import { isLoopbackHost, splitHostPort } from "../../core/kernel/host-port.ts";
+import { isLoopbackHost, splitHostPort } from "../../kernel/host-port.ts";
 import { formatAddress } from "../env/env.ts";
 import type { SettingName, Values } from "./settings.ts";
 

@@ -1,5 +1,5 @@
-import { InputError } from "../../core/kernel/assert.ts";
-import { compareText, utf8 } from "../../core/kernel/bytes.ts";
+import { InputError } from "../../kernel/assert.ts";
+import { compareText, utf8 } from "../../kernel/bytes.ts";
 import type { ValueParser } from "./value-parsers.ts";
 
 // A node's free-form labels. The setting, gossip and health reports share one notation: `rack=r7,team=search`.

@@ -1,4 +1,4 @@
-import { InputError } from "../../core/kernel/assert.ts";
+import { InputError } from "../../kernel/assert.ts";
 import { configOfNode } from "./config.ts";
 import { badConfig } from "./resolve.ts";
 import type { Setting } from "./settings.ts";

@@ -1,6 +1,6 @@
 import { parse as parseToml, TomlError } from "smol-toml";
-import { InputError } from "../../core/kernel/assert.ts";
-import { editDistance } from "../../core/kernel/edit-distance.ts";
+import { InputError } from "../../kernel/assert.ts";
+import { editDistance } from "../../kernel/edit-distance.ts";
 import { areRead, settingsElsewhere, whatKeyIs } from "./aliases-in-use.ts";
 import { foundersVariable, impliedSettings } from "./listed-nodes.ts";
 import type { Setting, SettingName, Values } from "./settings.ts";

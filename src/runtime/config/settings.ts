@@ -1,4 +1,4 @@
-import { MEMORY_BYTES_MIN } from "../../core/kernel/memory-sizes.ts";
+import { MEMORY_BYTES_MIN } from "../../kernel/memory-sizes.ts";
 import { nodeLabels } from "./node-labels.ts";
 import type { ValueParser } from "./value-parsers.ts";
 import {

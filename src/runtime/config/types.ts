@@ -1,5 +1,5 @@
 import type { Profile } from "../../../gossip/index.ts";
-import type { NodeId, Region } from "../../core/kernel/ids.ts";
+import type { NodeId, Region } from "../../kernel/ids.ts";
 import type { Address, CertificateFiles } from "../env/env.ts";
 import type { Network } from "./networks.ts";
 import type { SettingName, Values } from "./settings.ts";

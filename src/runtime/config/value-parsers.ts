@@ -1,11 +1,11 @@
 import { parseSeed } from "../../../gossip/discovery/notation.ts";
-import { parseAesKey } from "../../core/kernel/aead.ts";
-import { InputError } from "../../core/kernel/assert.ts";
-import { fromHex } from "../../core/kernel/bytes.ts";
-import { COUNTING_LEVELS, levelName, levelOf, PLAIN_LEVELS } from "../../core/kernel/consistency-levels.ts";
-import { splitHostPort } from "../../core/kernel/host-port.ts";
-import type { NodeId, Region } from "../../core/kernel/ids.ts";
-import { parseNodeId, parseRegion } from "../../core/kernel/ids.ts";
+import { parseAesKey } from "../../kernel/aead.ts";
+import { InputError } from "../../kernel/assert.ts";
+import { fromHex } from "../../kernel/bytes.ts";
+import { COUNTING_LEVELS, levelName, levelOf, PLAIN_LEVELS } from "../../kernel/consistency-levels.ts";
+import { splitHostPort } from "../../kernel/host-port.ts";
+import type { NodeId, Region } from "../../kernel/ids.ts";
+import { parseNodeId, parseRegion } from "../../kernel/ids.ts";
 import type { Address } from "../env/env.ts";
 import { formatAddress } from "../env/env.ts";
 import { type Network, parseNetwork } from "./networks.ts";

@@ -1,4 +1,4 @@
-import { InputError } from "../../core/kernel/assert.ts";
+import { InputError } from "../../kernel/assert.ts";
 
 // The interface of backup storage, so that backups work alike on a directory, on S3 and in a simulation.
 

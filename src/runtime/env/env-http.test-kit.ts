@@ -1,5 +1,5 @@
 import { expect } from "vitest";
-import { fromUtf8, toHex, utf8 } from "../../core/kernel/bytes.ts";
+import { fromUtf8, toHex, utf8 } from "../../kernel/bytes.ts";
 import type { Address, BufferedHandler, HttpHandler, HttpLimits } from "./env.ts";
 import { type Claim, type EnvsUnderTest, poll, wait } from "./env-claims.test-kit.ts";
 

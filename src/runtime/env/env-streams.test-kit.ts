@@ -1,5 +1,5 @@
 import { expect } from "vitest";
-import { concatBytes, utf8 } from "../../core/kernel/bytes.ts";
+import { concatBytes, utf8 } from "../../kernel/bytes.ts";
 import type { Stream } from "./env.ts";
 import { type Claim, type EnvsUnderTest, poll, wait } from "./env-claims.test-kit.ts";
 

@@ -1,7 +1,7 @@
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
-import { InputError } from "../../core/kernel/assert.ts";
-import { concatBytes, toHex, utf8 } from "../../core/kernel/bytes.ts";
 import { bootstrapState } from "../../core/raft/core.ts";
+import { InputError } from "../../kernel/assert.ts";
+import { concatBytes, toHex, utf8 } from "../../kernel/bytes.ts";
 import { commitOf } from "../../storage/store.ts";
 import { type Claim, type EnvsUnderTest, poll, wait } from "./env-claims.test-kit.ts";
 import { claimHttp, claimHttpClose, claimHttpEnds, LIMITS } from "./env-http.test-kit.ts";

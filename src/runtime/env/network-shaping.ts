@@ -1,5 +1,5 @@
-import { InputError, InternalError } from "../../core/kernel/assert.ts";
-import type { Rng } from "../../core/kernel/rng.ts";
+import { InputError, InternalError } from "../../kernel/assert.ts";
+import type { Rng } from "../../kernel/rng.ts";
 import { sleep } from "../async/sleep.ts";
 import {
   type Address,

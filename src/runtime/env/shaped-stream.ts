@@ -1,4 +1,4 @@
-import { assert } from "../../core/kernel/assert.ts";
+import { assert } from "../../kernel/assert.ts";
 import type { Address, Stream, StreamHandlers, Timers } from "./env.ts";
 
 // Injects latency and network partitions into one stream, for network-shaping.ts.

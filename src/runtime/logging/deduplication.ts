@@ -1,4 +1,4 @@
-import { LruMap } from "../../core/kernel/lru-map.ts";
+import { LruMap } from "../../kernel/lru-map.ts";
 import type { Clock, Log } from "../env/env.ts";
 
 // Deduplication of log lines, so that a lasting fault doesn't flood the log.

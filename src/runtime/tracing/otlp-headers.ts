@@ -1,4 +1,4 @@
-import { InputError } from "../../core/kernel/assert.ts";
+import { InputError } from "../../kernel/assert.ts";
 
 // Parses the headers of the OTLP exporter, in OpenTelemetry's own notation.
 

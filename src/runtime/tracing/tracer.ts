@@ -1,5 +1,5 @@
-import { utf8 } from "../../core/kernel/bytes.ts";
-import type { Span, Spans } from "../../core/kernel/span.ts";
+import { utf8 } from "../../kernel/bytes.ts";
+import type { Span, Spans } from "../../kernel/span.ts";
 import type { Env, Timer } from "../env/env.ts";
 
 // Sampled distributed tracing, with a small OTLP exporter.

@@ -1,6 +1,6 @@
 import { z } from "zod";
-import { InputError } from "../../core/kernel/assert.ts";
-import { concatBytes, EMPTY_BYTES } from "../../core/kernel/bytes.ts";
+import { InputError } from "../../kernel/assert.ts";
+import { concatBytes, EMPTY_BYTES } from "../../kernel/bytes.ts";
 import { Signal } from "../async/signal.ts";
 import { bytes, count, FRAME, parseBody, text } from "./frames.ts";
 import { type Link, LinkError } from "./link.ts";

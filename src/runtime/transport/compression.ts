@@ -1,4 +1,4 @@
-import { InputError } from "../../core/kernel/assert.ts";
+import { InputError } from "../../kernel/assert.ts";
 import type { Env } from "../env/env.ts";
 import { decodeBody, encodeBody, MAX_FRAME_BYTES } from "./frames.ts";
 

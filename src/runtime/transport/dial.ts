@@ -1,4 +1,4 @@
-import { InputError } from "../../core/kernel/assert.ts";
+import { InputError } from "../../kernel/assert.ts";
 import { type Address, type Env, formatAddress, type Timer } from "../env/env.ts";
 import { encodeFrame, FRAME, type Hello, parseBody, refuseBody, type Welcome, welcomeBody } from "./frames.ts";
 import { Link, LinkError, type LinkHandlers } from "./link.ts";

@@ -1,8 +1,8 @@
 import { addExtension, Packr } from "msgpackr";
 import { z } from "zod";
-import { ABORT_EARLY } from "../../core/kernel/abort-early.ts";
-import { InputError } from "../../core/kernel/assert.ts";
-import { concatBytes } from "../../core/kernel/bytes.ts";
+import { ABORT_EARLY } from "../../kernel/abort-early.ts";
+import { InputError } from "../../kernel/assert.ts";
+import { concatBytes } from "../../kernel/bytes.ts";
 
 // The length-prefixed framing of the peer protocol. A frame: u32 length (of what follows), u8 type, msgpack body. The length is checked
 // before memory is allocated for it. A type with the high bit set is optional: nodes that don't know it skip it.

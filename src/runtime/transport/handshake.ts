@@ -1,5 +1,5 @@
-import { Writer } from "../../core/kernel/bytes.ts";
-import type { Sha256 } from "../../core/kernel/hashing.ts";
+import { Writer } from "../../kernel/bytes.ts";
+import type { Sha256 } from "../../kernel/hashing.ts";
 import type { Hello } from "./frames.ts";
 
 // The hello message of the peer protocol, by which nodes of different clusters refuse each other.

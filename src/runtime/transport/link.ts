@@ -1,5 +1,5 @@
-import { InputError } from "../../core/kernel/assert.ts";
-import { concatBytes } from "../../core/kernel/bytes.ts";
+import { InputError } from "../../kernel/assert.ts";
+import { concatBytes } from "../../kernel/bytes.ts";
 import type { Env, Stream, Timer } from "../env/env.ts";
 import { isPacked, unpacked } from "./compression.ts";
 import type { Frame } from "./frames.ts";

@@ -1,5 +1,5 @@
-import { assert, InputError, present } from "../../core/kernel/assert.ts";
-import { equalBytes } from "../../core/kernel/bytes.ts";
+import { assert, InputError, present } from "../../kernel/assert.ts";
+import { equalBytes } from "../../kernel/bytes.ts";
 import type { Env, Stream } from "../env/env.ts";
 import { Dialer } from "./dialer.ts";
 import { FRAME, type Frame, type Hello, helloBody, MAX_HELLO_BYTES, parseBody, type Traffic } from "./frames.ts";

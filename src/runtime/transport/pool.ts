@@ -1,4 +1,4 @@
-import { InputError } from "../../core/kernel/assert.ts";
+import { InputError } from "../../kernel/assert.ts";
 import type { Address, Env, Timer } from "../env/env.ts";
 import { Channels } from "./channels.ts";
 import type { Dialer } from "./dialer.ts";

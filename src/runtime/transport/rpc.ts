@@ -1,6 +1,6 @@
 import { z } from "zod";
-import { assert, InputError } from "../../core/kernel/assert.ts";
-import { copyBytes, EMPTY_BYTES } from "../../core/kernel/bytes.ts";
+import { assert, InputError } from "../../kernel/assert.ts";
+import { copyBytes, EMPTY_BYTES } from "../../kernel/bytes.ts";
 import { withTimeout } from "../async/timeout.ts";
 import type { Timers } from "../env/env.ts";
 import type { Channel, Message } from "./channels.ts";

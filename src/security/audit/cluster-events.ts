@@ -1,7 +1,7 @@
 import { z } from "zod";
-import { InputError } from "../../core/kernel/assert.ts";
 import type { ControlState } from "../../core/metadata/state.ts";
 import type { VersionEvent, WatchFeed } from "../../core/metadata/watch-feed.ts";
+import { InputError } from "../../kernel/assert.ts";
 import type { ConflictChange, HealthReport, ReplicaApi } from "../../replica/api.ts";
 import { PeriodicTask } from "../../runtime/async/periodic-task.ts";
 import type { Env } from "../../runtime/env/env.ts";

@@ -1,5 +1,5 @@
-import { toHex, utf8 } from "../../core/kernel/bytes.ts";
-import type { Sha256 } from "../../core/kernel/hashing.ts";
+import { toHex, utf8 } from "../../kernel/bytes.ts";
+import type { Sha256 } from "../../kernel/hashing.ts";
 
 // The hash chain of the audit log. An event is one line of JSON in the log. It contains the hash of the line before it, and ends with its
 // own hash. That hash covers the text before it, so a line can be checked without serializing it again.

@@ -1,4 +1,4 @@
-import { utf8 } from "../../core/kernel/bytes.ts";
+import { utf8 } from "../../kernel/bytes.ts";
 import type { Env, LineFiles, Timer } from "../../runtime/env/env.ts";
 import { type AuditEvent, type Head, NOTHING, readLine, timeText, writeLine } from "./line.ts";
 import { type Refusal, RepeatLimiter } from "./repeat-limiter.ts";

@@ -1,4 +1,4 @@
-import { concatBytes, fromUtf8 } from "../../core/kernel/bytes.ts";
+import { concatBytes, fromUtf8 } from "../../kernel/bytes.ts";
 import type { LineFiles } from "../../runtime/env/env.ts";
 
 // The in-memory storage of the audit log.

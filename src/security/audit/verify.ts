@@ -1,4 +1,4 @@
-import type { Sha256 } from "../../core/kernel/hashing.ts";
+import type { Sha256 } from "../../kernel/hashing.ts";
 import { type Head, NOTHING, type ReadLine, readLine } from "./line.ts";
 
 // Verifies the hash chain of an audit log, to detect tampering.

@@ -1,12 +1,12 @@
-import { ownText, toHex, utf8 } from "../../core/kernel/bytes.ts";
-import { isLoopbackHost } from "../../core/kernel/host-port.ts";
-import { LruMap } from "../../core/kernel/lru-map.ts";
-import { equalMacs } from "../../core/kernel/mac.ts";
-import { sizesOf } from "../../core/kernel/memory-sizes.ts";
-import { ProblemError } from "../../core/kernel/problem-error.ts";
 import type { ApiToken } from "../../core/metadata/schemas.ts";
 import type { ControlState } from "../../core/metadata/state.ts";
 import { isHashOfToken } from "../../core/metadata/token-hashes.ts";
+import { ownText, toHex, utf8 } from "../../kernel/bytes.ts";
+import { isLoopbackHost } from "../../kernel/host-port.ts";
+import { LruMap } from "../../kernel/lru-map.ts";
+import { equalMacs } from "../../kernel/mac.ts";
+import { sizesOf } from "../../kernel/memory-sizes.ts";
+import { ProblemError } from "../../kernel/problem-error.ts";
 import { Unavailable } from "../../replica/api.ts";
 import { JOBS_PER_TURN, Pace } from "../../runtime/async/pace.ts";
 import type { Config } from "../../runtime/config/types.ts";

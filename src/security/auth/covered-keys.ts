@@ -1,7 +1,7 @@
 import { z } from "@hono/zod-openapi";
-import { utf8 } from "../../core/kernel/bytes.ts";
-import { fnv1a } from "../../core/kernel/hashing.ts";
-import { isIn, type RuleRange, type RuleRanges, under } from "../../core/kernel/key-ranges.ts";
+import { utf8 } from "../../kernel/bytes.ts";
+import { fnv1a } from "../../kernel/hashing.ts";
+import { isIn, type RuleRange, type RuleRanges, under } from "../../kernel/key-ranges.ts";
 import type { Page, ReplicaApi } from "../../replica/api.ts";
 import { compareUtf8 } from "../../storage/key-order.ts";
 

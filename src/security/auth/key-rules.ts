@@ -1,9 +1,9 @@
 import type { z } from "@hono/zod-openapi";
-import { isWellFormed } from "../../core/kernel/bytes.ts";
-import { type Claims, claimOf, elementsOf } from "../../core/kernel/jwt-claims.ts";
 import { type FieldRule, isEffect, UNCHANGED } from "../../core/metadata/field-rules.ts";
 import { partsOfPattern, type SetSegment, setSegmentOf } from "../../core/metadata/key-patterns.ts";
 import type { grantSchema } from "../../core/metadata/schemas.ts";
+import { isWellFormed } from "../../kernel/bytes.ts";
+import { type Claims, claimOf, elementsOf } from "../../kernel/jwt-claims.ts";
 
 // Pure: fills a caller's claims into the key patterns of its roles.
 

@@ -1,9 +1,9 @@
 import type { Row } from "../../../crdt/index.ts";
 import type { PlaneApi } from "../../cluster/control-plane/api.ts";
-import { sizesOf } from "../../core/kernel/memory-sizes.ts";
-import { ProblemError } from "../../core/kernel/problem-error.ts";
 import { setSegmentsOf } from "../../core/metadata/key-patterns.ts";
 import type { ControlState } from "../../core/metadata/state.ts";
+import { sizesOf } from "../../kernel/memory-sizes.ts";
+import { ProblemError } from "../../kernel/problem-error.ts";
 import { type StalenessBound, Unavailable } from "../../replica/api.ts";
 import { within } from "../../runtime/async/timeout.ts";
 import type { Env } from "../../runtime/env/env.ts";

@@ -1,6 +1,6 @@
-import { LruMap } from "../../core/kernel/lru-map.ts";
 import type { ApiToken, Limits } from "../../core/metadata/schemas.ts";
 import type { ControlState } from "../../core/metadata/state.ts";
+import { LruMap } from "../../kernel/lru-map.ts";
 import { ANONYMOUS } from "./principal.ts";
 import { Meter } from "./rate-limiter.ts";
 

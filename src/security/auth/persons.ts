@@ -1,8 +1,8 @@
 import type { PlaneApi } from "../../cluster/control-plane/api.ts";
-import { ownText } from "../../core/kernel/bytes.ts";
-import { LruMap } from "../../core/kernel/lru-map.ts";
-import { sizesOf } from "../../core/kernel/memory-sizes.ts";
 import type { ControlState } from "../../core/metadata/state.ts";
+import { ownText } from "../../kernel/bytes.ts";
+import { LruMap } from "../../kernel/lru-map.ts";
+import { sizesOf } from "../../kernel/memory-sizes.ts";
 import { Pace } from "../../runtime/async/pace.ts";
 import type { Env } from "../../runtime/env/env.ts";
 import type { Issuers, Verified } from "../oidc/issuers.ts";

@@ -1,9 +1,9 @@
 import { z } from "@hono/zod-openapi";
-import { InputError } from "../../core/kernel/assert.ts";
-import { ProblemError } from "../../core/kernel/problem-error.ts";
 import { type BucketRight, coversBucket } from "../../core/metadata/bucket-rights.ts";
 import { EFFECTS, fieldRuleSchema, isEffect } from "../../core/metadata/field-rules.ts";
 import { grantSchema } from "../../core/metadata/schemas.ts";
+import { InputError } from "../../kernel/assert.ts";
+import { ProblemError } from "../../kernel/problem-error.ts";
 import { covers, disjoint, isIn, type RuleRange, type RuleRanges, rangeOf, under } from "./covered-keys.ts";
 import {
   type FilledField,

@@ -1,5 +1,5 @@
-import { ProblemError } from "../../core/kernel/problem-error.ts";
 import type { Limits } from "../../core/metadata/schemas.ts";
+import { ProblemError } from "../../kernel/problem-error.ts";
 import type { Connection } from "../../runtime/env/env.ts";
 
 /** The parts of a request that count towards limits. */

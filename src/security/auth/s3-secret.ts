@@ -1,6 +1,6 @@
-import { concatBytes, toHex, utf8 } from "../../core/kernel/bytes.ts";
-import { MAC_BYTES, Mac } from "../../core/kernel/mac.ts";
 import { type HashedToken, hasS3Secret } from "../../core/metadata/token-hashes.ts";
+import { concatBytes, toHex, utf8 } from "../../kernel/bytes.ts";
+import { MAC_BYTES, Mac } from "../../kernel/mac.ts";
 import type { Config } from "../../runtime/config/types.ts";
 import type { Env } from "../../runtime/env/env.ts";
 

@@ -1,5 +1,5 @@
 import { decodeElement, type Row } from "../../../crdt/index.ts";
-import { compareText } from "../../core/kernel/bytes.ts";
+import { compareText } from "../../kernel/bytes.ts";
 import { RULES_OF_PATTERN_MAX } from "./key-rules.ts";
 
 // Pure: an inverted index of the sets under one prefix, from each element to the names of the sets that have it.

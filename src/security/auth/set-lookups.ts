@@ -1,5 +1,5 @@
-import type { ProblemError } from "../../core/kernel/problem-error.ts";
 import { KEY_VERBS } from "../../core/metadata/key-patterns.ts";
+import type { ProblemError } from "../../kernel/problem-error.ts";
 import type { SetsWith } from "./key-rules.ts";
 import type { Memberships, Sets } from "./memberships.ts";
 import { Principal, type Verb } from "./principal.ts";

@@ -1,5 +1,5 @@
-import type { RuleRange } from "../../core/kernel/key-ranges.ts";
-import { ProblemError } from "../../core/kernel/problem-error.ts";
+import type { RuleRange } from "../../kernel/key-ranges.ts";
+import { ProblemError } from "../../kernel/problem-error.ts";
 import type { Principal } from "./principal.ts";
 
 /** Measured: what a stream and its connection take besides token and rules. */

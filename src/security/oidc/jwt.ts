@@ -1,7 +1,7 @@
 import { z } from "zod";
-import { InputError } from "../../core/kernel/assert.ts";
-import { fromBase64Url, fromUtf8 } from "../../core/kernel/bytes.ts";
 import type { Issuer } from "../../core/metadata/issuers.ts";
+import { InputError } from "../../kernel/assert.ts";
+import { fromBase64Url, fromUtf8 } from "../../kernel/bytes.ts";
 import { JWS_ALGORITHMS } from "../../runtime/env/cryptography.ts";
 
 // Parses JWTs and validates their issuer, audience and lifetime; issuers.ts verifies the signatures.

@@ -1,8 +1,8 @@
-import { toBase64Url, utf8 } from "../../core/kernel/bytes.ts";
-import type { Sha256 } from "../../core/kernel/hashing.ts";
-import { claimOf, elementsOf } from "../../core/kernel/jwt-claims.ts";
 import type { Issuer } from "../../core/metadata/issuers.ts";
 import type { ControlState } from "../../core/metadata/state.ts";
+import { toBase64Url, utf8 } from "../../kernel/bytes.ts";
+import type { Sha256 } from "../../kernel/hashing.ts";
+import { claimOf, elementsOf } from "../../kernel/jwt-claims.ts";
 import type { JwtClaims } from "./jwt.ts";
 
 // Maps a verified JWT's claims to a principal: its name and its roles.

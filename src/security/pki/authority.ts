@@ -26,8 +26,8 @@ import {
   Utf8String,
 } from "asn1js";
 import { ipToBytes } from "../../../gossip/index.ts";
-import { InputError, InternalError } from "../../core/kernel/assert.ts";
-import { utf8 } from "../../core/kernel/bytes.ts";
+import { InputError, InternalError } from "../../kernel/assert.ts";
+import { utf8 } from "../../kernel/bytes.ts";
 
 // The cluster's built-in certificate authority. It issues X.509 certificates, so that mutual TLS needs no outside PKI.
 

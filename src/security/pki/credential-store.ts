@@ -1,6 +1,6 @@
 import type { GossipHost } from "../../../gossip/drivers/gossip-host.ts";
-import { fromBase64, toBase64, toHex } from "../../core/kernel/bytes.ts";
 import type { Security } from "../../core/metadata/schemas.ts";
+import { fromBase64, toBase64, toHex } from "../../kernel/bytes.ts";
 import type { Env } from "../../runtime/env/env.ts";
 import type { Authority, Subject } from "./authority.ts";
 import { certificatesIn, isIssuedBy, keyOf, keyOfPrivate, lifetimeOf, pemOf, privateKeysIn } from "./certificates.ts";

@@ -8,8 +8,8 @@ import {
   hkdfSync,
   type KeyObject,
 } from "node:crypto";
-import { InputError } from "../../core/kernel/assert.ts";
-import { concatBytes } from "../../core/kernel/bytes.ts";
+import { InputError } from "../../kernel/assert.ts";
+import { concatBytes } from "../../kernel/bytes.ts";
 
 // Hybrid public-key encryption, so that a secret can pass through nodes that must not read it.
 

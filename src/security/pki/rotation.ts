@@ -1,12 +1,12 @@
 import type { GossipHost } from "../../../gossip/drivers/gossip-host.ts";
 import { type CommandRequest, OutcomeUnknown, type PlaneApi } from "../../cluster/control-plane/api.ts";
 import { WaitLog } from "../../cluster/control-plane/wait-log.ts";
-import { InputError } from "../../core/kernel/assert.ts";
-import { EMPTY_BYTES, fromBase64, toHex } from "../../core/kernel/bytes.ts";
-import { hasFeature } from "../../core/kernel/features.ts";
 import { afterKeyrings, firstSecurity, type Keyrings } from "../../core/metadata/key-rotation.ts";
 import type { AgreedSecurity, Security } from "../../core/metadata/schemas.ts";
 import { nodeIn, sorted } from "../../core/metadata/state.ts";
+import { InputError } from "../../kernel/assert.ts";
+import { EMPTY_BYTES, fromBase64, toHex } from "../../kernel/bytes.ts";
+import { hasFeature } from "../../kernel/features.ts";
 import { type Address, type Env, parseAddress, type Timer } from "../../runtime/env/env.ts";
 import { Refused } from "../../runtime/transport/dial.ts";
 import { LinkError } from "../../runtime/transport/link.ts";

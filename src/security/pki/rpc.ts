@@ -1,6 +1,6 @@
 import { z } from "zod";
-import { fromUtf8, utf8 } from "../../core/kernel/bytes.ts";
 import { agreedSecuritySchema } from "../../core/metadata/schemas.ts";
+import { fromUtf8, utf8 } from "../../kernel/bytes.ts";
 import type { Address, Env } from "../../runtime/env/env.ts";
 import { bytes, parseBody } from "../../runtime/transport/frames.ts";
 import type { PeerListener } from "../../runtime/transport/listener.ts";

@@ -1,9 +1,9 @@
 import { z } from "zod";
 import type { Cell, Row } from "../../../crdt/index.ts";
-import { InputError } from "../../core/kernel/assert.ts";
-import { BinaryCursor, bigEndian } from "../../core/kernel/binary-cursor.ts";
-import { concatBytes, fromBase64, fromHex, fromUtf8, toHex } from "../../core/kernel/bytes.ts";
-import { MAX_CHARACTER } from "../../core/kernel/max-character.ts";
+import { InputError } from "../../kernel/assert.ts";
+import { BinaryCursor, bigEndian } from "../../kernel/binary-cursor.ts";
+import { concatBytes, fromBase64, fromHex, fromUtf8, toHex } from "../../kernel/bytes.ts";
+import { MAX_CHARACTER } from "../../kernel/max-character.ts";
 
 // The manifest of an object: how a record refers to chunks outside the store (docs/protocols/object-store.md, Records and files).
 

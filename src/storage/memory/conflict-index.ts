@@ -1,4 +1,4 @@
-import { compareText } from "../../core/kernel/bytes.ts";
+import { compareText } from "../../kernel/bytes.ts";
 import { nameOfKey } from "../check-commit.ts";
 import { compareRowKeys } from "../key-order.ts";
 import type { Opening, OpeningCount, OpeningPlace, OpeningRange, RowKey } from "../store.ts";

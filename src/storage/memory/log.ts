@@ -1,5 +1,5 @@
-import { assert } from "../../core/kernel/assert.ts";
-import type { ActorId } from "../../core/kernel/ids.ts";
+import { assert } from "../../kernel/assert.ts";
+import type { ActorId } from "../../kernel/ids.ts";
 import type { LogRecord, LogSurvey, VectorEntry } from "../store.ts";
 import { damagedLog } from "../store-errors.ts";
 import type { MemoryLogRecord } from "./image.ts";

@@ -1,6 +1,6 @@
-import { present } from "../../core/kernel/assert.ts";
 import type { Saved } from "../../core/raft/core.ts";
 import type { Snapshot } from "../../core/raft/log.ts";
+import { present } from "../../kernel/assert.ts";
 import {
   afterCompact,
   afterGivingUp,

@@ -1,4 +1,4 @@
-import { copyBytes } from "../../core/kernel/bytes.ts";
+import { copyBytes } from "../../kernel/bytes.ts";
 import type { StagedLeaf, Staging } from "../store.ts";
 
 // The in-memory store's staging area for snapshots that are being downloaded.

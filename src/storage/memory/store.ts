@@ -1,7 +1,7 @@
-import { assert, type InternalError } from "../../core/kernel/assert.ts";
-import { copyBytes } from "../../core/kernel/bytes.ts";
-import { isMarkKey } from "../../core/kernel/device-mark-keys.ts";
-import type { ActorId } from "../../core/kernel/ids.ts";
+import { assert, type InternalError } from "../../kernel/assert.ts";
+import { copyBytes } from "../../kernel/bytes.ts";
+import { isMarkKey } from "../../kernel/device-mark-keys.ts";
+import type { ActorId } from "../../kernel/ids.ts";
 import { checkCommit, type HighWater, nameOfKey } from "../check-commit.ts";
 import { compareRowKeys, compareSlots, compareUtf8 } from "../key-order.ts";
 import { Mutex } from "../mutex.ts";

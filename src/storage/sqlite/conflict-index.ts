@@ -1,6 +1,6 @@
-import { assert } from "../../core/kernel/assert.ts";
-import { EMPTY_BYTES } from "../../core/kernel/bytes.ts";
-import { MAX_CHARACTER } from "../../core/kernel/max-character.ts";
+import { assert } from "../../kernel/assert.ts";
+import { EMPTY_BYTES } from "../../kernel/bytes.ts";
+import { MAX_CHARACTER } from "../../kernel/max-character.ts";
 import { lastOfEach, nameOfKey } from "../check-commit.ts";
 import { CHECKSUM_BYTES } from "../checksum.ts";
 import { type Commit, OPENING_TAGS_MAX, type OpenedRead, type OpeningCount, type OpeningRange } from "../store.ts";

@@ -1,5 +1,5 @@
 import { fileURLToPath } from "node:url";
-import { assert, present } from "../../core/kernel/assert.ts";
+import { assert, present } from "../../kernel/assert.ts";
 import { sqliteSyncPragma } from "../../platform.ts";
 import { NotPreparedError, type OpenMode, type SqlFile, type SqlValue } from "./engine.ts";
 import { sqlEngine } from "./engines.ts";

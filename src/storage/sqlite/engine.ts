@@ -1,4 +1,4 @@
-import { InternalError } from "../../core/kernel/assert.ts";
+import { InternalError } from "../../kernel/assert.ts";
 
 // The interface to a SQLite binding, so that the store runs on either the package sqlite3 or `node:sqlite`.
 

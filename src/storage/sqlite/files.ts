@@ -1,6 +1,6 @@
 import { mkdir, open, readdir, stat } from "node:fs/promises";
 import { dirname, join, resolve } from "node:path";
-import { InputError } from "../../core/kernel/assert.ts";
+import { InputError } from "../../kernel/assert.ts";
 import { removePath, syncDirectory } from "../../platform.ts";
 import { Connection, sqliteCode } from "./connection.ts";
 

@@ -1,4 +1,4 @@
-import { BloomFilter } from "../../core/kernel/bloom-filter.ts";
+import { BloomFilter } from "../../kernel/bloom-filter.ts";
 import type { Connection } from "./connection.ts";
 import { hashOfKey, hashOfSlot, type KeyHash } from "./key-hash.ts";
 

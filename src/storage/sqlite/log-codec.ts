@@ -1,5 +1,5 @@
-import { assert, present } from "../../core/kernel/assert.ts";
-import type { ActorId } from "../../core/kernel/ids.ts";
+import { assert, present } from "../../kernel/assert.ts";
+import type { ActorId } from "../../kernel/ids.ts";
 import { DELTA_BYTES } from "../check-commit.ts";
 import type { LogRecord, VectorEntry } from "../store.ts";
 

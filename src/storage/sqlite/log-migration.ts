@@ -1,4 +1,4 @@
-import type { ActorId } from "../../core/kernel/ids.ts";
+import type { ActorId } from "../../kernel/ids.ts";
 import { DELTA_BYTES } from "../check-commit.ts";
 import { CHECKSUM_BYTES, checksum } from "../checksum.ts";
 import type { LogRecord } from "../store.ts";

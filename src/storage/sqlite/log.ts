@@ -1,4 +1,4 @@
-import { assert } from "../../core/kernel/assert.ts";
+import { assert } from "../../kernel/assert.ts";
 import { CHECKSUM_BYTES, checksum, verifiedBody } from "../checksum.ts";
 import type { LogRecord, VectorEntry } from "../store.ts";
 import { damagedLog } from "../store-errors.ts";

@@ -1,7 +1,7 @@
 import { existsSync } from "node:fs";
 import { DatabaseSync, type SQLInputValue, type StatementSync } from "node:sqlite";
 import { parentPort } from "node:worker_threads";
-import { present } from "../../core/kernel/assert.ts";
+import { present } from "../../kernel/assert.ts";
 import { bytesOf, type OpenMode, PREPARED_MAX, type SqlValue } from "./engine.ts";
 import { CANTOPEN, TOOBIG } from "./errors.ts";
 

@@ -1,7 +1,7 @@
 import { dirname } from "node:path";
-import { assert, InputError, present } from "../../core/kernel/assert.ts";
 import type { Saved } from "../../core/raft/core.ts";
 import type { Snapshot } from "../../core/raft/log.ts";
+import { assert, InputError, present } from "../../kernel/assert.ts";
 import { removePath, renamePath, syncDirectory } from "../../platform.ts";
 import { closeAll } from "../close-all.ts";
 import {

@@ -1,4 +1,4 @@
-import { InputError } from "../../core/kernel/assert.ts";
+import { InputError } from "../../kernel/assert.ts";
 import { closeAll } from "../close-all.ts";
 import type { RowRead, SoughtKey } from "../store.ts";
 import { storeClosed } from "../store-errors.ts";

@@ -1,4 +1,4 @@
-import { InputError } from "../../core/kernel/assert.ts";
+import { InputError } from "../../kernel/assert.ts";
 import { type Connection, sqliteCode } from "./connection.ts";
 import { moveOldLog } from "./log-migration.ts";
 

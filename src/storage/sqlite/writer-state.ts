@@ -1,4 +1,4 @@
-import type { ActorId } from "../../core/kernel/ids.ts";
+import type { ActorId } from "../../kernel/ids.ts";
 import type { HighWater } from "../check-commit.ts";
 import type { FlushPosition } from "./commit-log/streams.ts";
 

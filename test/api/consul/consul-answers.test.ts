@@ -1,6 +1,6 @@
 import { readFileSync } from "node:fs";
 import { expect, it } from "vitest";
-import { compareText } from "../../../src/core/kernel/bytes.ts";
+import { compareText } from "../../../src/kernel/bytes.ts";
 import { withPorts } from "../gateway/ports.ts";
 import { RECORDING, type Recording, STEPS } from "./consul-steps.ts";
 import { ask, CONSUL, ONE, register, THREE, withTtl } from "./services-kit.ts";

@@ -3,7 +3,7 @@ import type { Listed } from "../../../src/api/consul/catalog.ts";
 import { fitsDns, replyTo, type Zone } from "../../../src/api/consul/dns-names.ts";
 import { CODE, type DnsQuestion, encodeReply, TYPE } from "../../../src/api/consul/dns-wire.ts";
 import { registrationOf } from "../../../src/api/consul/registration.ts";
-import { seededRng } from "../../../src/core/kernel/rng.ts";
+import { seededRng } from "../../../src/kernel/rng.ts";
 
 const LONGEST = Array(15).fill("a").join(".");
 const SERVICES = [["shop", "v1.2"], ["com.acme.shop", "blue"], ["_own"], ["web", "main"], ["main.web"], [LONGEST]];

@@ -5,9 +5,9 @@ import { CatalogSync, SingleFlight } from "../../../src/api/consul/catalog-sync.
 import type { Instance } from "../../../src/api/consul/instance.ts";
 import { LISTS } from "../../../src/api/consul/lists.ts";
 import { arrayOf, ResponseCache, SLICE_CHARS } from "../../../src/api/consul/response-cache.ts";
-import { present } from "../../../src/core/kernel/assert.ts";
-import { fromUtf8 } from "../../../src/core/kernel/bytes.ts";
-import { seededRng } from "../../../src/core/kernel/rng.ts";
+import { present } from "../../../src/kernel/assert.ts";
+import { fromUtf8 } from "../../../src/kernel/bytes.ts";
+import { seededRng } from "../../../src/kernel/rng.ts";
 import { JOBS_PER_TURN } from "../../../src/runtime/async/pace.ts";
 
 const soon: (() => void)[] = [];

@@ -2,7 +2,7 @@ import { describe, expect, it } from "vitest";
 import { OWNED_MAX } from "../../../src/api/consul/agent.ts";
 import { BlockingQueries, WATCHES_MAX } from "../../../src/api/consul/blocking-queries.ts";
 import { services } from "../../../src/api/http/services/schemas.ts";
-import { seededRng } from "../../../src/core/kernel/rng.ts";
+import { seededRng } from "../../../src/kernel/rng.ts";
 import { bearer, type SimCluster } from "../../sim/cluster.ts";
 import { nodesIn, sendJson } from "../../sim/homes.ts";
 import { withPorts } from "../gateway/ports.ts";

@@ -4,7 +4,7 @@ import { encode } from "cbor-x";
 import { createEncoder, toUint8Array, writeUint8Array, writeVarString, writeVarUint } from "lib0/encoding";
 import { expect, test } from "vitest";
 import * as Y from "yjs";
-import type { Rng } from "../../../src/core/kernel/rng.ts";
+import type { Rng } from "../../../src/kernel/rng.ts";
 import type { MessageSocket } from "../../../src/runtime/env/env.ts";
 import { mutateBytes } from "../../fuzz/mutate.ts";
 import { rngFor, SEED } from "../../seed.ts";

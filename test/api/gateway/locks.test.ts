@@ -1,5 +1,5 @@
 import { expect, it } from "vitest";
-import { seededRng } from "../../../src/core/kernel/rng.ts";
+import { seededRng } from "../../../src/kernel/rng.ts";
 import { clientAt } from "../../cluster/placement/records-kit.ts";
 import { seedsFor } from "../../seed.ts";
 import { nodesIn, setHome } from "../../sim/homes.ts";

@@ -1,6 +1,6 @@
 import { describe, expect, test } from "vitest";
 import { clientOriginOf } from "../../../src/api/listener/proxies.ts";
-import { utf8 } from "../../../src/core/kernel/bytes.ts";
+import { utf8 } from "../../../src/kernel/bytes.ts";
 import { type Network, parseNetwork } from "../../../src/runtime/config/networks.ts";
 import type { MessageSocket } from "../../../src/runtime/env/env.ts";
 import { RIGHTS } from "./declared-routes.ts";

@@ -1,9 +1,9 @@
 import { expect, test } from "vitest";
-import { present } from "../../../src/core/kernel/assert.ts";
 import { levelNeeded } from "../../../src/core/metadata/commands.ts";
 import { diff } from "../../../src/core/metadata/diff.ts";
 import { DROPS_MAX, ENDED_DROPS_MAX } from "../../../src/core/metadata/drops.ts";
 import { viewOf } from "../../../src/core/metadata/view.ts";
+import { present } from "../../../src/kernel/assert.ts";
 import { makeNode } from "./harness.ts";
 import { body } from "./life.ts";
 

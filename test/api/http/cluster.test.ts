@@ -1,7 +1,7 @@
 import { readFileSync } from "node:fs";
 import { describe, expect, test } from "vitest";
 import { CHECK_NAMES } from "../../../src/api/health/checks.ts";
-import type { NodeId } from "../../../src/core/kernel/ids.ts";
+import type { NodeId } from "../../../src/kernel/ids.ts";
 import { exchange, type Json, makeNode, memberOf, type Node, OWNERS, SEED_SOURCES, slugOf, until } from "./harness.ts";
 import { openApp } from "./open-app.ts";
 

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "vitest";
-import { parseNodeId, parseRegion } from "../../../src/core/kernel/ids.ts";
+import { parseNodeId, parseRegion } from "../../../src/kernel/ids.ts";
 import { exchange, type Json, makeNode, type Node, slugOf } from "./harness.ts";
 
 const json = (data: unknown): RequestInit => ({

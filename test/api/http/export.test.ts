@@ -1,6 +1,6 @@
 import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import { parseNodeId, parseRegion } from "../../../src/core/kernel/ids.ts";
+import { parseNodeId, parseRegion } from "../../../src/kernel/ids.ts";
 import { LINE_BYTES_PER_ROW_BYTE } from "../../../src/runtime/config/config.ts";
 import { exchange, exported, importLines, importText, type Json, makeNode, type Node, testConfig } from "./harness.ts";
 

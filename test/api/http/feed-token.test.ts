@@ -1,8 +1,8 @@
 import { expect, test } from "vitest";
 import { VersionVector } from "../../../crdt/index.ts";
-import { makeActorId, parseNodeId } from "../../../src/core/kernel/ids.ts";
 import { feedToken, openFeedToken } from "../../../src/db/tokens/feed-token.ts";
 import { Tokens } from "../../../src/db/tokens/tokens.ts";
+import { makeActorId, parseNodeId } from "../../../src/kernel/ids.ts";
 import { type Json, makeNode, slugOf, until } from "./harness.ts";
 import { realNode } from "./real-node.ts";
 import { makeTestEnv } from "./test-env.ts";

@@ -1,14 +1,14 @@
 // The libraries of documents are loaded here, before any test: test files share a process, and a file that ended while a library was
 // being loaded made that library fail in all later files.
-import { type Memory, sizesOf } from "../../../src/core/kernel/memory-sizes.ts";
+import { type Memory, sizesOf } from "../../../src/kernel/memory-sizes.ts";
 import { openApp, type TestApp } from "./open-app.ts";
 import "../../../src/replica/documents/automerge.ts";
 import "../../../src/replica/documents/yjs.ts";
 import { PROFILES } from "../../../gossip/index.ts";
 import type { HttpDeps, MemberChange, MemberView, SeedSourceState } from "../../../src/api/http/deps.ts";
 import { ERROR_TYPES } from "../../../src/api/http/error-types.ts";
-import { Histogram } from "../../../src/core/kernel/histogram.ts";
-import { parseNodeId, parseRegion } from "../../../src/core/kernel/ids.ts";
+import { Histogram } from "../../../src/kernel/histogram.ts";
+import { parseNodeId, parseRegion } from "../../../src/kernel/ids.ts";
 import type { ReceivedHealthReport } from "../../../src/replica/api.ts";
 import { Documents } from "../../../src/replica/documents/documents.ts";
 import { Hub } from "../../../src/replica/documents/hub.ts";

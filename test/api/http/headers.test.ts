@@ -1,7 +1,7 @@
 import { createHash } from "node:crypto";
 import { describe, expect, test } from "vitest";
 import type { Route } from "../../../src/api/http/handler/route.ts";
-import { utf8 } from "../../../src/core/kernel/bytes.ts";
+import { utf8 } from "../../../src/kernel/bytes.ts";
 import { DECLARED } from "./declared-routes.ts";
 import { type Json, makeNode, type Node } from "./harness.ts";
 

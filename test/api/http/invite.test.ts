@@ -3,7 +3,7 @@ import type { ClusterSecurity } from "../../../src/api/http/deps.ts";
 import { Invitations } from "../../../src/cluster/bootstrap/invitations.ts";
 import type { BootstrapRequest, BootstrapResponse } from "../../../src/cluster/bootstrap/messages.ts";
 import { SharedSecret } from "../../../src/cluster/bootstrap/shared-secret.ts";
-import { toHex } from "../../../src/core/kernel/bytes.ts";
+import { toHex } from "../../../src/kernel/bytes.ts";
 import { makeAead } from "../../../src/runtime/env/real/aead.ts";
 import { withPersons } from "../../security/oidc/persons.ts";
 import { connectionFrom, makeNode, type Node, slugOf } from "./harness.ts";

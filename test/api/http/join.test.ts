@@ -1,5 +1,5 @@
 import { describe, expect, test, vi } from "vitest";
-import { LEVEL_KNOWN } from "../../../src/core/kernel/features.ts";
+import { LEVEL_KNOWN } from "../../../src/kernel/features.ts";
 import { type Json, makeNode, slugOf } from "./harness.ts";
 import { AP, agreed, join, refused, tokenOf } from "./life.ts";
 

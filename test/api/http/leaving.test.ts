@@ -1,6 +1,6 @@
 import { describe, expect, test } from "vitest";
-import { parseNodeId } from "../../../src/core/kernel/ids.ts";
 import type { GroupView } from "../../../src/core/metadata/raft-roles.ts";
+import { parseNodeId } from "../../../src/kernel/ids.ts";
 import { type Json, makeNode, type Node, testConfig } from "./harness.ts";
 import { AP, agreed, body, join, makeSpare, refused, tokenOf } from "./life.ts";
 

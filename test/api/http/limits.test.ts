@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { utf8 } from "../../../src/core/kernel/bytes.ts";
+import { utf8 } from "../../../src/kernel/bytes.ts";
 import type { MessageSocket } from "../../../src/runtime/env/env.ts";
 import { connectionFrom, type Json, makeNode, type Node } from "./harness.ts";
 import { body } from "./life.ts";

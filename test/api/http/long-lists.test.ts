@@ -1,9 +1,9 @@
 import { afterEach, expect, test, vi } from "vitest";
 import { opsSchema } from "../../../src/api/http/handler/op-schemas.ts";
-import { utf8 } from "../../../src/core/kernel/bytes.ts";
 import { weighJson } from "../../../src/db/values/json-scanner.ts";
 import { tooManyOps } from "../../../src/db/values/ops.ts";
 import { check } from "../../../src/db/values/validate.ts";
+import { utf8 } from "../../../src/kernel/bytes.ts";
 import { ENTRIES } from "../../../src/replica/sync/messages.ts";
 import { parseBody } from "../../../src/runtime/transport/frames.ts";
 import { type Json, makeNode, slugOf } from "./harness.ts";

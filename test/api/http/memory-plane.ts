@@ -8,14 +8,14 @@ import { commandOf } from "../../../src/cluster/control-plane/control-plane.ts";
 import { foundingOf } from "../../../src/cluster/control-plane/init-cluster.ts";
 import { LinkStats, RaftStats } from "../../../src/cluster/raft-driver/stats.ts";
 import { NO_FIGURES, type RaftStatus } from "../../../src/cluster/raft-driver/status.ts";
-import { present } from "../../../src/core/kernel/assert.ts";
-import { LEVEL_KNOWN } from "../../../src/core/kernel/features.ts";
 import type { Result } from "../../../src/core/metadata/apply.ts";
 import { encodeCommand } from "../../../src/core/metadata/codec.ts";
 import type { GroupView } from "../../../src/core/metadata/raft-roles.ts";
 import { type Departure, type Obstacle, obstaclesTo } from "../../../src/core/metadata/removal-checks.ts";
 import { type ControlState, votersWanted } from "../../../src/core/metadata/state.ts";
 import { ControlMachine } from "../../../src/core/metadata/state-machine.ts";
+import { present } from "../../../src/kernel/assert.ts";
+import { LEVEL_KNOWN } from "../../../src/kernel/features.ts";
 import type { ClusterConfig } from "../../../src/runtime/config/types.ts";
 import type { Env } from "../../../src/runtime/env/env.ts";
 

@@ -20,9 +20,9 @@ import {
 } from "../../../crdt/index.ts";
 import { withTraces } from "../../../src/core/conflicts/field-provenance.ts";
 import { Policies } from "../../../src/core/conflicts/policy.ts";
-import { InternalError, present } from "../../../src/core/kernel/assert.ts";
-import { compareBytes, equalBytes, utf8 } from "../../../src/core/kernel/bytes.ts";
-import { makeActorId, type NodeId, nodeOfActor, type Region } from "../../../src/core/kernel/ids.ts";
+import { InternalError, present } from "../../../src/kernel/assert.ts";
+import { compareBytes, equalBytes, utf8 } from "../../../src/kernel/bytes.ts";
+import { makeActorId, type NodeId, nodeOfActor, type Region } from "../../../src/kernel/ids.ts";
 import type {
   ClientWrite,
   ClockStatus,

@@ -1,7 +1,7 @@
 import { dotKey, type PartitionState, type Row } from "../../../crdt/index.ts";
-import { toHex, utf8 } from "../../../src/core/kernel/bytes.ts";
-import { Histogram } from "../../../src/core/kernel/histogram.ts";
-import type { NodeId, Region } from "../../../src/core/kernel/ids.ts";
+import { toHex, utf8 } from "../../../src/kernel/bytes.ts";
+import { Histogram } from "../../../src/kernel/histogram.ts";
+import type { NodeId, Region } from "../../../src/kernel/ids.ts";
 import type {
   ClientWrite,
   RepairProgress,

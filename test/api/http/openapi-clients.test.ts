@@ -1,8 +1,8 @@
 import { join } from "node:path";
 import { beforeAll, describe, expect, test } from "vitest";
-import { InputError } from "../../../src/core/kernel/assert.ts";
 import { loadAjv } from "../../../src/db/schemas/ajv.ts";
 import type { LiveEvent, QueriesApi } from "../../../src/db/sql/api.ts";
+import { InputError } from "../../../src/kernel/assert.ts";
 import { clientAt } from "../../cluster/placement/records-kit.ts";
 import { assign, feedOf, field, increment, stayAtLevelFour } from "../../db/exact/kit.ts";
 import { SimCluster } from "../../sim/cluster.ts";

@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import { reachOf } from "../../../src/api/health/reachability.ts";
 import type { MemberView } from "../../../src/api/http/deps.ts";
-import type { NodeId, Region } from "../../../src/core/kernel/ids.ts";
+import type { NodeId, Region } from "../../../src/kernel/ids.ts";
 import { makeNode, memberOf } from "./harness.ts";
 
 function member(id: string, accusers: readonly string[] = [], state: MemberView["state"] = "alive"): MemberView {

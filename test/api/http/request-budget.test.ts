@@ -1,7 +1,7 @@
 import { describe, expect, test, vi } from "vitest";
-import { utf8 } from "../../../src/core/kernel/bytes.ts";
-import { AMPLE_MEMORY_BYTES, memorySizes } from "../../../src/core/kernel/memory-sizes.ts";
 import { RequestBudget, RequestMemory } from "../../../src/db/request-budget.ts";
+import { utf8 } from "../../../src/kernel/bytes.ts";
+import { AMPLE_MEMORY_BYTES, memorySizes } from "../../../src/kernel/memory-sizes.ts";
 import { MIB, manyFields, times, tinyContainers } from "../../e2e/costliest-input/shapes.ts";
 import { type Json, makeNode, type Node, slugOf, testConfig } from "./harness.ts";
 

@@ -1,6 +1,6 @@
 import { describe, expect, test } from "vitest";
 import { VersionVector } from "../../../crdt/index.ts";
-import { parseNodeId, parseRegion } from "../../../src/core/kernel/ids.ts";
+import { parseNodeId, parseRegion } from "../../../src/kernel/ids.ts";
 import { exchange, type Json, makeNode, type Node, slugOf, until } from "./harness.ts";
 
 const sessionOf = (response: Response): string => response.headers.get("starling-session") ?? "";

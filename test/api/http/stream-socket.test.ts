@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { fromUtf8, utf8 } from "../../../src/core/kernel/bytes.ts";
+import { fromUtf8, utf8 } from "../../../src/kernel/bytes.ts";
 import type { MessageSocket } from "../../../src/runtime/env/env.ts";
 import { type Json, makeNode, type Node, until } from "./harness.ts";
 import { body } from "./life.ts";

@@ -1,6 +1,6 @@
 import { createHash } from "node:crypto";
 import type { HttpDeps } from "../../../src/api/http/deps.ts";
-import { seededRng } from "../../../src/core/kernel/rng.ts";
+import { seededRng } from "../../../src/kernel/rng.ts";
 import type { Log, Timer } from "../../../src/runtime/env/env.ts";
 import { makeAead } from "../../../src/runtime/env/real/aead.ts";
 import { cryptography } from "../../../src/runtime/env/real/cryptography.ts";

@@ -13,12 +13,12 @@ import {
   VersionVector,
   writeDots,
 } from "../../../crdt/index.ts";
-import { toBase64Url, Writer } from "../../../src/core/kernel/bytes.ts";
-import { levelWith } from "../../../src/core/kernel/features.ts";
-import { makeActorId, parseNodeId } from "../../../src/core/kernel/ids.ts";
-import { equalMacs, Mac } from "../../../src/core/kernel/mac.ts";
 import { rowFingerprint } from "../../../src/db/tokens/etag.ts";
 import { MAX_TOKEN_CHARS, Tokens } from "../../../src/db/tokens/tokens.ts";
+import { toBase64Url, Writer } from "../../../src/kernel/bytes.ts";
+import { levelWith } from "../../../src/kernel/features.ts";
+import { makeActorId, parseNodeId } from "../../../src/kernel/ids.ts";
+import { equalMacs, Mac } from "../../../src/kernel/mac.ts";
 import { makeNode, slugOf } from "./harness.ts";
 import { makeTestEnv } from "./test-env.ts";
 

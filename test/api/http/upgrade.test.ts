@@ -1,6 +1,6 @@
 import { describe, expect, test } from "vitest";
-import { present } from "../../../src/core/kernel/assert.ts";
-import { LEVEL_KNOWN } from "../../../src/core/kernel/features.ts";
+import { present } from "../../../src/kernel/assert.ts";
+import { LEVEL_KNOWN } from "../../../src/kernel/features.ts";
 import { makeNode, type Node } from "./harness.ts";
 import { agreed, body, refused } from "./life.ts";
 

@@ -2,7 +2,7 @@ import { expect, test } from "vitest";
 import { VersionVector } from "../../../crdt/index.ts";
 import { VECTOR_ALARM_BYTES } from "../../../src/api/metrics/alarms.ts";
 import { vectorSizesOf } from "../../../src/api/metrics/vector-sizes.ts";
-import { makeActorId, type NodeId } from "../../../src/core/kernel/ids.ts";
+import { makeActorId, type NodeId } from "../../../src/kernel/ids.ts";
 import { MAX_FRAME_BYTES } from "../../../src/runtime/transport/frames.ts";
 import { clientAt, withHome } from "../../cluster/placement/records-kit.ts";
 import { settled } from "../../sim/homes.ts";

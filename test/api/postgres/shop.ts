@@ -3,11 +3,11 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { Authenticator } from "../../../src/api/postgres/connection.ts";
 import { servePostgres } from "../../../src/api/postgres/listener.ts";
-import { InputError } from "../../../src/core/kernel/assert.ts";
 import type { QueriesApi, TableStatus } from "../../../src/db/sql/api.ts";
 import type { Engine } from "../../../src/db/sql/backend.ts";
 import { rowsSeen, sees } from "../../../src/db/sql/row-security.ts";
 import { SqliteTables } from "../../../src/db/sql/sqlite/table-files.ts";
+import { InputError } from "../../../src/kernel/assert.ts";
 import type { Log, Network } from "../../../src/runtime/env/env.ts";
 import { makeRealEnv } from "../../../src/runtime/env/real/env.ts";
 

@@ -1,5 +1,5 @@
 import { loadListener } from "../../../src/api/redis/redis.ts";
-import { hasFeature } from "../../../src/core/kernel/features.ts";
+import { hasFeature } from "../../../src/kernel/features.ts";
 import type { Stream } from "../../../src/runtime/env/env.ts";
 import type { SimCluster, SimClusterOptions } from "../../sim/cluster.ts";
 import { type Settings, withPorts } from "../gateway/ports.ts";

@@ -1,6 +1,6 @@
 import { expect, it, vi } from "vitest";
 import { Blocks } from "../../../crdt/blocks.ts";
-import { seededRng } from "../../../src/core/kernel/rng.ts";
+import { seededRng } from "../../../src/kernel/rng.ts";
 import { connect, ONE_NODE, withRedis } from "./cluster.ts";
 
 // SCARD and HLEN of large records.

@@ -3,7 +3,7 @@ import { CommandReader } from "../../../src/api/redis/command-reader.ts";
 import type { Scope } from "../../../src/api/redis/database-commands.ts";
 import { globOf } from "../../../src/api/redis/glob.ts";
 import { Keyspace } from "../../../src/api/redis/keyspace.ts";
-import { seededRng } from "../../../src/core/kernel/rng.ts";
+import { seededRng } from "../../../src/kernel/rng.ts";
 import type { Config } from "../../../src/runtime/config/types.ts";
 import { settingsOf } from "../../runtime/config/settings-of.ts";
 import { DISK_TOKEN, type SimCluster, type SimClusterOptions } from "../../sim/cluster.ts";

@@ -1,5 +1,5 @@
 import { expect, it } from "vitest";
-import { present } from "../../../src/core/kernel/assert.ts";
+import { present } from "../../../src/kernel/assert.ts";
 import { MemoryStore } from "../../../src/storage/memory/store.ts";
 import { commitOf } from "../../../src/storage/store.ts";
 import { clientAt } from "../../cluster/placement/records-kit.ts";

@@ -1,7 +1,7 @@
 import { expect, it } from "vitest";
 import { grantOf } from "../../../src/client/app/grants.ts";
-import { hasFeature } from "../../../src/core/kernel/features.ts";
-import { seededRng } from "../../../src/core/kernel/rng.ts";
+import { hasFeature } from "../../../src/kernel/features.ts";
+import { seededRng } from "../../../src/kernel/rng.ts";
 import { clientAt } from "../../cluster/placement/records-kit.ts";
 import { settingsOf } from "../../runtime/config/settings-of.ts";
 import { simulatedIssuer, trustIn } from "../../security/oidc/persons.ts";

@@ -1,7 +1,7 @@
 import { createHash } from "node:crypto";
 import { type Xml, xmlOf } from "../../../src/api/s3/wire/xml.ts";
-import { present } from "../../../src/core/kernel/assert.ts";
 import { Chunker } from "../../../src/db/objects/chunker.ts";
+import { present } from "../../../src/kernel/assert.ts";
 import type { RunningNode } from "../../../src/node/node.ts";
 import type { Pins } from "../../../src/replica/chunks/chunk-store.ts";
 import type { Body, Piece } from "../../../src/storage/blobs/manifest.ts";

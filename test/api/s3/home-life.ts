@@ -1,6 +1,6 @@
 import { holdersOf, type Shard, shardsOfBucket } from "../../../src/cluster/placement/shard-map.ts";
-import { assert } from "../../../src/core/kernel/assert.ts";
 import type { Step } from "../../../src/core/metadata/holder-commands.ts";
+import { assert } from "../../../src/kernel/assert.ts";
 import type { SimCluster } from "../../sim/cluster.ts";
 import { heldAt, newestState, nodesIn, proposeAt, sendJson, setHome } from "../../sim/homes.ts";
 import { setApart } from "../../sim/moves.ts";

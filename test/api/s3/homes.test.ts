@@ -1,6 +1,6 @@
 import { expect, it } from "vitest";
 import { xmlOf } from "../../../src/api/s3/wire/xml.ts";
-import { present } from "../../../src/core/kernel/assert.ts";
+import { present } from "../../../src/kernel/assert.ts";
 import { LEASE_IDLE_MS, LEASES_MAX } from "../../../src/replica/chunks/leases.ts";
 import { CHUNK_BYTES } from "../../../src/storage/blobs/manifest.ts";
 import { elected } from "../../cluster/control-plane/clusters.ts";

@@ -1,5 +1,5 @@
-import { assert } from "../../../src/core/kernel/assert.ts";
-import { type Rng, seededRng } from "../../../src/core/kernel/rng.ts";
+import { assert } from "../../../src/kernel/assert.ts";
+import { type Rng, seededRng } from "../../../src/kernel/rng.ts";
 import { ignoreTransient } from "../../../src/replica/api.ts";
 import type { SimCluster } from "../../sim/cluster.ts";
 import { untilAtRest } from "../../sim/rest.ts";

@@ -1,6 +1,6 @@
 import { expect, it, onTestFinished, vi } from "vitest";
 import { Claims } from "../../../src/api/s3/records/claims.ts";
-import { seededRng } from "../../../src/core/kernel/rng.ts";
+import { seededRng } from "../../../src/kernel/rng.ts";
 import { ReadForwarder } from "../../../src/replica/status/read-forwarding.ts";
 import { seedsFor } from "../../seed.ts";
 import type { SimCluster } from "../../sim/cluster.ts";

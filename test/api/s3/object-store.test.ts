@@ -1,6 +1,6 @@
 import { expect, it } from "vitest";
 import { VERSIONS_MAX } from "../../../src/api/s3/records/objects.ts";
-import { present } from "../../../src/core/kernel/assert.ts";
+import { present } from "../../../src/kernel/assert.ts";
 import { CHUNK_BYTES } from "../../../src/storage/blobs/manifest.ts";
 import { sendJson } from "../../sim/homes.ts";
 import { askAt } from "../gateway/ports.ts";

@@ -1,7 +1,7 @@
 import { expect, it } from "vitest";
 import { combiningCrcs } from "../../../src/api/s3/wire/crc-combine.ts";
 import { type Xml, xmlOf } from "../../../src/api/s3/wire/xml.ts";
-import { toBase64 } from "../../../src/core/kernel/bytes.ts";
+import { toBase64 } from "../../../src/kernel/bytes.ts";
 import { hashOf } from "../../../src/runtime/env/cryptography.ts";
 import { finishInTurns } from "../../../src/storage/mutex.ts";
 import { cryptography } from "../../sim/cryptography.ts";

@@ -1,5 +1,5 @@
 import { createHash, createHmac } from "node:crypto";
-import { present } from "../../../src/core/kernel/assert.ts";
+import { present } from "../../../src/kernel/assert.ts";
 import type { SimCluster } from "../../sim/cluster.ts";
 import { sendJson } from "../../sim/homes.ts";
 import type { Reply, Sent } from "../gateway/ports.ts";

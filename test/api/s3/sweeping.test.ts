@@ -1,7 +1,7 @@
 import { expect, it } from "vitest";
 import { objectsFinding } from "../../../src/api/health/checks.ts";
-import { present } from "../../../src/core/kernel/assert.ts";
-import { UPLOAD_KEYS } from "../../../src/core/kernel/device-mark-keys.ts";
+import { present } from "../../../src/kernel/assert.ts";
+import { UPLOAD_KEYS } from "../../../src/kernel/device-mark-keys.ts";
 import { MANIFEST_TYPE, piecesIn } from "../../../src/storage/blobs/manifest.ts";
 import type { SimCluster } from "../../sim/cluster.ts";
 import { withPorts } from "../gateway/ports.ts";

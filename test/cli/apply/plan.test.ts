@@ -13,9 +13,9 @@ import { readFile } from "../../../src/cli/apply/read-file.ts";
 import { stepsOf } from "../../../src/cli/apply/steps.ts";
 import { trySteps } from "../../../src/cli/apply/trial.ts";
 import { counter, defineApp, flag, type Kind, map, setOf, storedAs } from "../../../src/client/app/index.ts";
-import { LEVEL_KNOWN } from "../../../src/core/kernel/features.ts";
 import type { ControlState } from "../../../src/core/metadata/state.ts";
 import { compileSchema } from "../../../src/db/schemas/compile.ts";
+import { LEVEL_KNOWN } from "../../../src/kernel/features.ts";
 import { fileWith, tempFolder } from "./kit.ts";
 
 function stateAt(featureLevel: number): ControlState {

@@ -10,7 +10,7 @@ import {
 import type { Edit } from "../../../src/client/offline/device.ts";
 import { openOn } from "../../../src/client/offline/offline.ts";
 import type { Offline, OfflineOptions } from "../../../src/client/offline/types.ts";
-import { levelWith } from "../../../src/core/kernel/features.ts";
+import { levelWith } from "../../../src/kernel/features.ts";
 import { makeTestEnv } from "../../api/http/test-env.ts";
 import { served } from "../served.ts";
 import { MemoryDevice, type MemoryTab } from "./memory-device.ts";

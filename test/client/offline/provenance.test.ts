@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import type { openOn } from "../../../src/client/offline/offline.ts";
-import { levelWith } from "../../../src/core/kernel/features.ts";
 import { PROVENANCE_CHARS_MAX } from "../../../src/db/records/edits/names.ts";
+import { levelWith } from "../../../src/kernel/features.ts";
 import { earlierClient, whyNotBuildable } from "../../e2e/earlier-release.ts";
 import { type Kit, kitAtLevel } from "./kit.ts";
 

@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
-import { RESTORED } from "../../../src/core/kernel/restore-reason.ts";
-import { seededRng } from "../../../src/core/kernel/rng.ts";
+import { RESTORED } from "../../../src/kernel/restore-reason.ts";
+import { seededRng } from "../../../src/kernel/rng.ts";
 import { seedsFor } from "../../seed.ts";
 import { deviceKit, type Kit, problem } from "./kit.ts";
 

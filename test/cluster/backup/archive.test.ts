@@ -2,8 +2,8 @@ import { expect, it } from "vitest";
 import { Archive, FILE_BYTES_MAX, timeOfManifest } from "../../../src/cluster/backup/archive/archive.ts";
 import { decodeControl, decodeLog, decodeRows, encodeRows } from "../../../src/cluster/backup/archive/contents.ts";
 import { parseBackupKey } from "../../../src/cluster/backup/archive/encryption.ts";
-import { InputError } from "../../../src/core/kernel/assert.ts";
-import { fromUtf8, toBase64, utf8 } from "../../../src/core/kernel/bytes.ts";
+import { InputError } from "../../../src/kernel/assert.ts";
+import { fromUtf8, toBase64, utf8 } from "../../../src/kernel/bytes.ts";
 import type { Places } from "../../sim/archives.ts";
 import { archiveEnv, manifestOf, T0, threeBackups } from "./archives.ts";
 

@@ -5,8 +5,8 @@ import { encodeControl, encodeLog, encodeRows } from "../../../src/cluster/backu
 import type { ArchiveEnv } from "../../../src/cluster/backup/archive/encryption.ts";
 import type { BackedUpPartition, BackupFile, Manifest } from "../../../src/cluster/backup/archive/manifest.ts";
 import type { Table, WithTable } from "../../../src/cluster/backup/archive/runs.ts";
-import { toBase64, utf8 } from "../../../src/core/kernel/bytes.ts";
-import type { ActorId } from "../../../src/core/kernel/ids.ts";
+import { toBase64, utf8 } from "../../../src/kernel/bytes.ts";
+import type { ActorId } from "../../../src/kernel/ids.ts";
 import { makeAead } from "../../../src/runtime/env/real/aead.ts";
 import { sha256 } from "../../../src/runtime/env/real/env.ts";
 import { memoryArchives, type Places } from "../../sim/archives.ts";

@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
 import { chainFor, chainTo, firstComplete, gapsIn } from "../../../src/cluster/backup/archive/chain.ts";
 import type { BackupFile } from "../../../src/cluster/backup/archive/manifest.ts";
-import { toBase64 } from "../../../src/core/kernel/bytes.ts";
+import { toBase64 } from "../../../src/kernel/bytes.ts";
 import { encoded, manifestOf, type Part, T0, vectorOf } from "./archives.ts";
 
 const names = (files: readonly BackupFile[]): string[] => files.map(({ name }) => name);

@@ -4,8 +4,8 @@ import { verifyCluster } from "../../../src/cluster/backup/archive/verify-all.ts
 import { BACKUP_QUESTION } from "../../../src/cluster/backup/create/holder-rpc.ts";
 import { configFor } from "../../../src/cluster/backup/restore/restorer.ts";
 import { ShardRpc } from "../../../src/cluster/placement/rpc/shard-rpc.ts";
-import { present } from "../../../src/core/kernel/assert.ts";
-import { toBase64 } from "../../../src/core/kernel/bytes.ts";
+import { present } from "../../../src/kernel/assert.ts";
+import { toBase64 } from "../../../src/kernel/bytes.ts";
 import { TargetError } from "../../../src/runtime/env/backup-target.ts";
 import type { Env } from "../../../src/runtime/env/env.ts";
 import { withPorts } from "../../api/gateway/ports.ts";

@@ -2,7 +2,7 @@ import { expect, it } from "vitest";
 import { decodeEntry, encodeEntry, VersionVector } from "../../../crdt/index.ts";
 import type { LoggedEntry } from "../../../src/cluster/backup/archive/contents.ts";
 import { type Receiver, replay } from "../../../src/cluster/backup/restore/log-replay.ts";
-import { parseActorId } from "../../../src/core/kernel/ids.ts";
+import { parseActorId } from "../../../src/kernel/ids.ts";
 
 it("gives each entry once, also if a move has written them with old stamps", async () => {
   const actor = parseActorId("eu1@my51c0kc.63549e3f");

@@ -3,7 +3,7 @@ import { Archive } from "../../../src/cluster/backup/archive/archive.ts";
 import { chainFor } from "../../../src/cluster/backup/archive/chain.ts";
 import { isFullDue, removeOld } from "../../../src/cluster/backup/archive/retention.ts";
 import { verifyArchive } from "../../../src/cluster/backup/archive/verify.ts";
-import { utf8 } from "../../../src/core/kernel/bytes.ts";
+import { utf8 } from "../../../src/kernel/bytes.ts";
 import type { Places } from "../../sim/archives.ts";
 import { archiveEnv, backUp, DAY_MS, type Part, T0 } from "./archives.ts";
 

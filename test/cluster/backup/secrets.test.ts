@@ -1,8 +1,8 @@
 import { gunzipSync } from "node:zlib";
 import { expect, it } from "vitest";
 import { Archive } from "../../../src/cluster/backup/archive/archive.ts";
-import { present } from "../../../src/core/kernel/assert.ts";
-import { toBase64 } from "../../../src/core/kernel/bytes.ts";
+import { present } from "../../../src/kernel/assert.ts";
+import { toBase64 } from "../../../src/kernel/bytes.ts";
 import { withPorts } from "../../api/gateway/ports.ts";
 import { keysOf } from "../../api/s3/signer.ts";
 import { memoryArchives } from "../../sim/archives.ts";

@@ -1,5 +1,5 @@
 import { expect, type TestAPI } from "vitest";
-import { fromUtf8, utf8 } from "../../../src/core/kernel/bytes.ts";
+import { fromUtf8, utf8 } from "../../../src/kernel/bytes.ts";
 import type { Target } from "../../../src/runtime/env/backup-target.ts";
 
 const WRITTEN_AFTER_MS = Date.parse("2026-01-01");

@@ -2,7 +2,7 @@ import { mkdtempSync, readdirSync, rmSync, statSync, writeFileSync } from "node:
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, describe, expect, it } from "vitest";
-import { fromUtf8, utf8 } from "../../../src/core/kernel/bytes.ts";
+import { fromUtf8, utf8 } from "../../../src/kernel/bytes.ts";
 import { realArchives } from "../../../src/runtime/env/real/backup-targets/targets.ts";
 import { memoryArchives } from "../../sim/archives.ts";
 import { T0 } from "./archives.ts";

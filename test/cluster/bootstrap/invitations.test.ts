@@ -2,7 +2,7 @@ import { describe, expect, it } from "vitest";
 import { Invitations } from "../../../src/cluster/bootstrap/invitations.ts";
 import type { BootstrapRequest, BootstrapResponse } from "../../../src/cluster/bootstrap/messages.ts";
 import { SharedSecret } from "../../../src/cluster/bootstrap/shared-secret.ts";
-import { utf8 } from "../../../src/core/kernel/bytes.ts";
+import { utf8 } from "../../../src/kernel/bytes.ts";
 import { makeAead } from "../../../src/runtime/env/real/aead.ts";
 import { sha256 } from "../../../src/runtime/env/real/env.ts";
 

@@ -3,7 +3,7 @@ import { expect, it } from "vitest";
 import { type BootstrapActions, ClusterDiscovery } from "../../../src/cluster/bootstrap/discovery.ts";
 import type { BootstrapResponse } from "../../../src/cluster/bootstrap/messages.ts";
 import { SharedSecret } from "../../../src/cluster/bootstrap/shared-secret.ts";
-import { present } from "../../../src/core/kernel/assert.ts";
+import { present } from "../../../src/kernel/assert.ts";
 import { makeAead } from "../../../src/runtime/env/real/aead.ts";
 import { sha256 } from "../../../src/runtime/env/real/env.ts";
 

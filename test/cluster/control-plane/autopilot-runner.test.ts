@@ -4,10 +4,10 @@ import { AutopilotRunner } from "../../../src/cluster/control-plane/autopilot-ru
 import { commandOf } from "../../../src/cluster/control-plane/control-plane.ts";
 import { foundingOf } from "../../../src/cluster/control-plane/init-cluster.ts";
 import { NO_FIGURES, type RaftStatus } from "../../../src/cluster/raft-driver/status.ts";
-import { present } from "../../../src/core/kernel/assert.ts";
-import { LEVEL_KNOWN } from "../../../src/core/kernel/features.ts";
 import { encodeCommand } from "../../../src/core/metadata/codec.ts";
 import { ControlMachine } from "../../../src/core/metadata/state-machine.ts";
+import { present } from "../../../src/kernel/assert.ts";
+import { LEVEL_KNOWN } from "../../../src/kernel/features.ts";
 import { MemoryRaftStore } from "../../../src/storage/memory/raft-store.ts";
 import { HostileEnv } from "../../fuzz/hostile-env.ts";
 

@@ -1,7 +1,7 @@
 import { expect } from "vitest";
 import type { CommandRequest } from "../../../src/cluster/control-plane/api.ts";
 import type { ControlPlane } from "../../../src/cluster/control-plane/control-plane.ts";
-import { present } from "../../../src/core/kernel/assert.ts";
+import { present } from "../../../src/kernel/assert.ts";
 import { SimCluster, type SimClusterOptions } from "../../sim/cluster.ts";
 
 // What tests of the control plane do with a simulated cluster.

@@ -1,8 +1,8 @@
 import { describe, expect, it } from "vitest";
 import { recover } from "../../../src/cluster/control-plane/quorum-recovery.ts";
-import { present } from "../../../src/core/kernel/assert.ts";
-import { utf8 } from "../../../src/core/kernel/bytes.ts";
-import { parseRegion } from "../../../src/core/kernel/ids.ts";
+import { present } from "../../../src/kernel/assert.ts";
+import { utf8 } from "../../../src/kernel/bytes.ts";
+import { parseRegion } from "../../../src/kernel/ids.ts";
 import type { Config } from "../../../src/runtime/config/types.ts";
 import type { SimCluster } from "../../sim/cluster.ts";
 import { agreed, alike, elected, get, inCluster, planeOf, planes, put, startOne, voters } from "./clusters.ts";

@@ -1,6 +1,6 @@
 import { expect, it } from "vitest";
-import { present } from "../../../src/core/kernel/assert.ts";
-import { LEVEL_KNOWN } from "../../../src/core/kernel/features.ts";
+import { present } from "../../../src/kernel/assert.ts";
+import { LEVEL_KNOWN } from "../../../src/kernel/features.ts";
 import type { Config } from "../../../src/runtime/config/types.ts";
 import { type SimCluster, THREE_REGIONS } from "../../sim/cluster.ts";
 import { agreed, alike, another, elected, inCluster, POLICY, planeOf, startOne, voters } from "./clusters.ts";

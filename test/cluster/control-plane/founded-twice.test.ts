@@ -1,6 +1,6 @@
 import { expect, it } from "vitest";
-import { present } from "../../../src/core/kernel/assert.ts";
-import { parseNodeId } from "../../../src/core/kernel/ids.ts";
+import { present } from "../../../src/kernel/assert.ts";
+import { parseNodeId } from "../../../src/kernel/ids.ts";
 import type { Config } from "../../../src/runtime/config/types.ts";
 import type { SimCluster } from "../../sim/cluster.ts";
 import { agreed, alike, inCluster, POLICY, planeOf, planes, voters } from "./clusters.ts";

@@ -1,6 +1,6 @@
 import { expect, it } from "vitest";
 import type { ControlPlane } from "../../../src/cluster/control-plane/control-plane.ts";
-import { present } from "../../../src/core/kernel/assert.ts";
+import { present } from "../../../src/kernel/assert.ts";
 import { SimCluster } from "../../sim/cluster.ts";
 
 // What a real seat in the group knows of members that go: who answers, and when they were heard of.

@@ -1,8 +1,8 @@
 import { describe, expect, it } from "vitest";
 import { encodeSeen } from "../../../src/cluster/control-plane/rpc-messages.ts";
 import { encodeMessage } from "../../../src/cluster/raft-driver/wire.ts";
-import { utf8, Writer } from "../../../src/core/kernel/bytes.ts";
 import type { Message } from "../../../src/core/raft/messages.ts";
+import { utf8, Writer } from "../../../src/kernel/bytes.ts";
 import { encodeFrame, FRAME, FrameReader, type Hello } from "../../../src/runtime/transport/frames.ts";
 import { HostileStream } from "../../fuzz/hostile-env.ts";
 import { HostilePlane, helloOf, type SeatKind } from "../../fuzz/hostile-plane.ts";

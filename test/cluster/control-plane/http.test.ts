@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import { present } from "../../../src/core/kernel/assert.ts";
+import { present } from "../../../src/kernel/assert.ts";
 import type { SimCluster } from "../../sim/cluster.ts";
 import type { ClientResponse } from "../../sim/http.ts";
 import { another, elected, inCluster, voters } from "./clusters.ts";

@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
-import { present } from "../../../src/core/kernel/assert.ts";
-import { seededRng } from "../../../src/core/kernel/rng.ts";
+import { present } from "../../../src/kernel/assert.ts";
+import { seededRng } from "../../../src/kernel/rng.ts";
 import type { Config } from "../../../src/runtime/config/types.ts";
 import { seedsFor } from "../../seed.ts";
 import type { SimCluster } from "../../sim/cluster.ts";

@@ -1,5 +1,5 @@
 import { expect, it } from "vitest";
-import { present } from "../../../src/core/kernel/assert.ts";
+import { present } from "../../../src/kernel/assert.ts";
 import { type SimCluster, THREE_REGIONS } from "../../sim/cluster.ts";
 import { agreed, alike, elected, inCluster, POLICY, planeOf, planes, voters } from "./clusters.ts";
 

@@ -1,5 +1,5 @@
 import { expect, it } from "vitest";
-import { present } from "../../../src/core/kernel/assert.ts";
+import { present } from "../../../src/kernel/assert.ts";
 import type { Config } from "../../../src/runtime/config/types.ts";
 import { agreed, elected, inCluster, planes } from "./clusters.ts";
 import { joinWish, tokenWish } from "./joining.ts";

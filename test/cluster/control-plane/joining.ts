@@ -1,6 +1,6 @@
 import type { CommandRequest } from "../../../src/cluster/control-plane/api.ts";
-import { toHex, utf8 } from "../../../src/core/kernel/bytes.ts";
-import { LEVEL_KNOWN } from "../../../src/core/kernel/features.ts";
+import { toHex, utf8 } from "../../../src/kernel/bytes.ts";
+import { LEVEL_KNOWN } from "../../../src/kernel/features.ts";
 import type { SimCluster } from "../../sim/cluster.ts";
 
 // Join tokens of simulated clusters.

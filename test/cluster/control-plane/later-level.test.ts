@@ -1,8 +1,8 @@
 import { expect, it } from "vitest";
-import { present } from "../../../src/core/kernel/assert.ts";
-import { LEVEL_KNOWN } from "../../../src/core/kernel/features.ts";
 import { decodeControl, encodeControl } from "../../../src/core/metadata/codec.ts";
 import { decodeStateTransfer, encodeStateTransfer } from "../../../src/core/metadata/state-transfer.ts";
+import { present } from "../../../src/kernel/assert.ts";
+import { LEVEL_KNOWN } from "../../../src/kernel/features.ts";
 import { MemoryRaftStore, type RaftImage } from "../../../src/storage/memory/raft-store.ts";
 import { inCluster, planeOf, voters } from "./clusters.ts";
 

@@ -1,9 +1,9 @@
 import { describe, expect, it } from "vitest";
 import type { CommandRequest } from "../../../src/cluster/control-plane/api.ts";
-import { present } from "../../../src/core/kernel/assert.ts";
-import { toHex, utf8 } from "../../../src/core/kernel/bytes.ts";
-import { LEVEL_KNOWN } from "../../../src/core/kernel/features.ts";
-import { parseNodeId } from "../../../src/core/kernel/ids.ts";
+import { present } from "../../../src/kernel/assert.ts";
+import { toHex, utf8 } from "../../../src/kernel/bytes.ts";
+import { LEVEL_KNOWN } from "../../../src/kernel/features.ts";
+import { parseNodeId } from "../../../src/kernel/ids.ts";
 import type { Config } from "../../../src/runtime/config/types.ts";
 import { type NodeSpec, type SimCluster, THREE_REGIONS } from "../../sim/cluster.ts";
 import {

@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import { present } from "../../../src/core/kernel/assert.ts";
+import { present } from "../../../src/kernel/assert.ts";
 import { bearer, type SimCluster } from "../../sim/cluster.ts";
 import { sendJson } from "../../sim/homes.ts";
 import { DATA_DIR } from "../../sim/observed.ts";

@@ -1,7 +1,7 @@
 import { expect, it } from "vitest";
 import type { CommandRequest } from "../../../src/cluster/control-plane/api.ts";
 import { recover } from "../../../src/cluster/control-plane/quorum-recovery.ts";
-import { present } from "../../../src/core/kernel/assert.ts";
+import { present } from "../../../src/kernel/assert.ts";
 import type { Config } from "../../../src/runtime/config/types.ts";
 import type { SimCluster } from "../../sim/cluster.ts";
 import { agreed, alike, elected, inCluster, POLICY, planeOf, planes, voters } from "./clusters.ts";

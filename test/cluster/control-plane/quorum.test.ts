@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 import { PROFILES } from "../../../gossip/index.ts";
-import { seededRng } from "../../../src/core/kernel/rng.ts";
+import { seededRng } from "../../../src/kernel/rng.ts";
 import type { Config } from "../../../src/runtime/config/types.ts";
 import { type NodeSpec, type SimCluster, THREE_REGIONS } from "../../sim/cluster.ts";
 import { alike, elected, inCluster, planeOf, voters } from "./clusters.ts";

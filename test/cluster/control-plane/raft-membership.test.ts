@@ -5,11 +5,11 @@ import { RaftMembership } from "../../../src/cluster/control-plane/raft-membersh
 import { ControlRpcClient } from "../../../src/cluster/control-plane/rpc-client.ts";
 import { StateCache } from "../../../src/cluster/control-plane/state-cache.ts";
 import { NO_FIGURES } from "../../../src/cluster/raft-driver/status.ts";
-import { utf8 } from "../../../src/core/kernel/bytes.ts";
 import { encodeState } from "../../../src/core/metadata/codec.ts";
 import type { ControlState } from "../../../src/core/metadata/state.ts";
 import { ControlMachine } from "../../../src/core/metadata/state-machine.ts";
 import { encodeStateTransfer } from "../../../src/core/metadata/state-transfer.ts";
+import { utf8 } from "../../../src/kernel/bytes.ts";
 import { MemoryRaftStore } from "../../../src/storage/memory/raft-store.ts";
 import { testConfig } from "../../api/http/harness.ts";
 import { HostileEnv } from "../../fuzz/hostile-env.ts";

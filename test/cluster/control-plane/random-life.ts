@@ -1,10 +1,10 @@
 import type { CommandRequest } from "../../../src/cluster/control-plane/api.ts";
 import type { ControlPlane } from "../../../src/cluster/control-plane/control-plane.ts";
-import { present } from "../../../src/core/kernel/assert.ts";
-import { parseNodeId } from "../../../src/core/kernel/ids.ts";
-import { type Rng, seededRng } from "../../../src/core/kernel/rng.ts";
 import { encodeState } from "../../../src/core/metadata/codec.ts";
 import type { ControlState } from "../../../src/core/metadata/state.ts";
+import { present } from "../../../src/kernel/assert.ts";
+import { parseNodeId } from "../../../src/kernel/ids.ts";
+import { type Rng, seededRng } from "../../../src/kernel/rng.ts";
 import { type NodeSpec, SimCluster, type WholeImage } from "../../sim/cluster.ts";
 import { alike, elected, POLICY, planeOf, planes } from "./clusters.ts";
 import { joinWish, tokenWish } from "./joining.ts";

@@ -1,7 +1,7 @@
 import { expect, it } from "vitest";
 import type { PeerTags } from "../../../src/cluster/control-plane/gossip-tags.ts";
 import { ControlRpcClient } from "../../../src/cluster/control-plane/rpc-client.ts";
-import { InputError } from "../../../src/core/kernel/assert.ts";
+import { InputError } from "../../../src/kernel/assert.ts";
 import type { Env } from "../../../src/runtime/env/env.ts";
 import { LinkError } from "../../../src/runtime/transport/link.ts";
 

@@ -1,10 +1,10 @@
 import { describe, expect, it } from "vitest";
-import { present } from "../../../src/core/kernel/assert.ts";
-import { type Rng, seededRng } from "../../../src/core/kernel/rng.ts";
 import { replay } from "../../../src/core/metadata/diff.ts";
 import type { ControlState } from "../../../src/core/metadata/state.ts";
 import { type Tree, viewOf } from "../../../src/core/metadata/view.ts";
 import type { VersionEvent } from "../../../src/core/metadata/watch-feed.ts";
+import { present } from "../../../src/kernel/assert.ts";
+import { type Rng, seededRng } from "../../../src/kernel/rng.ts";
 import { forEachSeed, nameSeeds, seedsFor } from "../../seed.ts";
 import { type NodeSpec, type SimCluster, type SimClusterOptions, THREE_REGIONS } from "../../sim/cluster.ts";
 import { agreed, alike, elected, inCluster, POLICY, planeOf, planes, voters } from "./clusters.ts";

@@ -1,5 +1,5 @@
 import { expect, it } from "vitest";
-import type { NodeId } from "../../../src/core/kernel/ids.ts";
+import type { NodeId } from "../../../src/kernel/ids.ts";
 import type { Neighbour } from "../../../src/replica/relay/topology.ts";
 import { nextUpstream, type UpstreamChoice } from "../../../src/replica/relay/upstream-choice.ts";
 

@@ -1,9 +1,9 @@
 import { vi } from "vitest";
-import { present } from "../../../src/core/kernel/assert.ts";
 import { decodeControl, encodeControl } from "../../../src/core/metadata/codec.ts";
 import type { ControlState } from "../../../src/core/metadata/state.ts";
 import { ControlMachine } from "../../../src/core/metadata/state-machine.ts";
 import { decodeStateTransfer, encodeStateTransfer } from "../../../src/core/metadata/state-transfer.ts";
+import { present } from "../../../src/kernel/assert.ts";
 import type { SimCluster } from "../../sim/cluster.ts";
 import { foldersAt, settled } from "../../sim/homes.ts";
 import { DATA_DIR, SHARDS_DIR } from "../../sim/observed.ts";

@@ -4,7 +4,7 @@ import { makeData } from "../../../src/cluster/backup/restore/data.ts";
 import type { Plan } from "../../../src/cluster/backup/restore/plan.ts";
 import { BackupRestorer, configFor } from "../../../src/cluster/backup/restore/restorer.ts";
 import { allShards, type Shard } from "../../../src/cluster/placement/shard-map.ts";
-import { present } from "../../../src/core/kernel/assert.ts";
+import { present } from "../../../src/kernel/assert.ts";
 import { startNode } from "../../../src/node/node.ts";
 import type { Target } from "../../../src/runtime/env/backup-target.ts";
 import type { Env } from "../../../src/runtime/env/env.ts";

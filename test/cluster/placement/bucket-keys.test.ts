@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 import { allShards, type Shard } from "../../../src/cluster/placement/shard-map.ts";
-import { present } from "../../../src/core/kernel/assert.ts";
+import { present } from "../../../src/kernel/assert.ts";
 import type { WrappingKeys } from "../../../src/runtime/env/env.ts";
 import type { SimCluster } from "../../sim/cluster.ts";
 import { foldersAt, holdersNow, newestState, sendJson, setHome, settled, takeSteps } from "../../sim/homes.ts";

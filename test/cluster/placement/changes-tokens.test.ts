@@ -2,8 +2,6 @@ import { createHash } from "node:crypto";
 import { expect, it } from "vitest";
 import { VersionVector } from "../../../crdt/index.ts";
 import { allShards } from "../../../src/cluster/placement/shard-map.ts";
-import { present } from "../../../src/core/kernel/assert.ts";
-import { parseActorId } from "../../../src/core/kernel/ids.ts";
 import { SHARD_NUMBER_MAX, SHARDS_OF_HOME_MAX } from "../../../src/core/metadata/homes.ts";
 import { homeToken, openHomeToken } from "../../../src/db/tokens/feed-token.ts";
 import {
@@ -14,6 +12,8 @@ import {
   shardPositionOf,
 } from "../../../src/db/tokens/shard-positions.ts";
 import { Tokens } from "../../../src/db/tokens/tokens.ts";
+import { present } from "../../../src/kernel/assert.ts";
+import { parseActorId } from "../../../src/kernel/ids.ts";
 import type { SimCluster } from "../../sim/cluster.ts";
 import { newestState, nodesIn, sendJson, settled } from "../../sim/homes.ts";
 import { withRealLayout } from "../../sim/real-layout.ts";

@@ -1,7 +1,7 @@
 import { describe, expect, it, vi } from "vitest";
 import { allShards } from "../../../src/cluster/placement/shard-map.ts";
-import { present } from "../../../src/core/kernel/assert.ts";
-import { fromUtf8, utf8 } from "../../../src/core/kernel/bytes.ts";
+import { present } from "../../../src/kernel/assert.ts";
+import { fromUtf8, utf8 } from "../../../src/kernel/bytes.ts";
 import { bearer, type SimCluster } from "../../sim/cluster.ts";
 import { heldAt, newestState, runningAt, sendJson, setHome, settled, takeSteps } from "../../sim/homes.ts";
 import { beginMove, moved, movesEnded, phaseOf } from "../../sim/moves.ts";

@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
-import { present } from "../../../src/core/kernel/assert.ts";
-import { equalBytes } from "../../../src/core/kernel/bytes.ts";
+import { present } from "../../../src/kernel/assert.ts";
+import { equalBytes } from "../../../src/kernel/bytes.ts";
 import {
   CHANNELS_MAX,
   type Channel,

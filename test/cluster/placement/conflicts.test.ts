@@ -1,5 +1,5 @@
 import { describe, expect, it, vi } from "vitest";
-import { present } from "../../../src/core/kernel/assert.ts";
+import { present } from "../../../src/kernel/assert.ts";
 import type { Json } from "../../api/http/harness.ts";
 import type { SimCluster } from "../../sim/cluster.ts";
 import { founded, heldAt, nodesIn, runningAt, sendJson, setHome, settled } from "../../sim/homes.ts";

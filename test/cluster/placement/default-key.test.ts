@@ -1,6 +1,6 @@
 import { expect, it } from "vitest";
-import { present } from "../../../src/core/kernel/assert.ts";
-import { utf8 } from "../../../src/core/kernel/bytes.ts";
+import { present } from "../../../src/kernel/assert.ts";
+import { utf8 } from "../../../src/kernel/bytes.ts";
 import { Keyring } from "../../../src/replica/encryption/keyring.ts";
 import type { WrappingKeys } from "../../../src/runtime/env/env.ts";
 import { withPorts } from "../../api/gateway/ports.ts";

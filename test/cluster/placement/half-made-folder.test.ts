@@ -1,5 +1,5 @@
 import { expect, it } from "vitest";
-import { present } from "../../../src/core/kernel/assert.ts";
+import { present } from "../../../src/kernel/assert.ts";
 import type { SimCluster } from "../../sim/cluster.ts";
 import { foldersAt, founded, nodesIn, setHome, settled, takeSteps } from "../../sim/homes.ts";
 import { inCluster } from "../control-plane/clusters.ts";

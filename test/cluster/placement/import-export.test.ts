@@ -1,6 +1,6 @@
 import { describe, expect, it, vi } from "vitest";
-import { present } from "../../../src/core/kernel/assert.ts";
 import { HELD_BYTES_MAX } from "../../../src/db/ranges/import-router.ts";
+import { present } from "../../../src/kernel/assert.ts";
 import { runningAt, setHome, settled } from "../../sim/homes.ts";
 import { beginMove, movesEnded } from "../../sim/moves.ts";
 import { clientAt, holdersOfKey, numbered, OUTSIDE, withHome } from "./records-kit.ts";

@@ -1,8 +1,8 @@
 import { expect, it } from "vitest";
 import { startPrivately } from "../../../src/cluster/backup/restore/private-node.ts";
 import { configFor } from "../../../src/cluster/backup/restore/restorer.ts";
-import { parseRegion } from "../../../src/core/kernel/ids.ts";
 import { SHARD_NUMBER_MAX } from "../../../src/core/metadata/homes.ts";
+import { parseRegion } from "../../../src/kernel/ids.ts";
 import { startNode } from "../../../src/node/node.ts";
 import type { SimCluster } from "../../sim/cluster.ts";
 import { foldersAt, newestState, sendJson, setHome, settled } from "../../sim/homes.ts";

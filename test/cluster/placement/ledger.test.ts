@@ -1,5 +1,5 @@
 import { expect, it } from "vitest";
-import { type Rng, seededRng } from "../../../src/core/kernel/rng.ts";
+import { type Rng, seededRng } from "../../../src/kernel/rng.ts";
 import type { Config } from "../../../src/runtime/config/types.ts";
 import { seedsFor } from "../../seed.ts";
 import type { SimCluster } from "../../sim/cluster.ts";

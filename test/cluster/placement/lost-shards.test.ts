@@ -1,6 +1,6 @@
 import { expect, it } from "vitest";
 import { allShards, type Shard } from "../../../src/cluster/placement/shard-map.ts";
-import { present } from "../../../src/core/kernel/assert.ts";
+import { present } from "../../../src/kernel/assert.ts";
 import type { SimCluster, SimClusterOptions } from "../../sim/cluster.ts";
 import { founded, holdersNow, newestState, nodesIn, sendJson, setHome, settled, takeSteps } from "../../sim/homes.ts";
 import { SHARDS_DIR } from "../../sim/observed.ts";

@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
-import { fnv1a } from "../../../src/core/kernel/hashing.ts";
 import { type Entry, MergedScan, ROUNDS_MAX, type Scan } from "../../../src/db/router/merged-scan.ts";
+import { fnv1a } from "../../../src/kernel/hashing.ts";
 import { numbered } from "./records-kit.ts";
 
 const ROOMY = 2 ** 22;

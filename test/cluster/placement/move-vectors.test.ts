@@ -3,8 +3,8 @@ import { ActorIndex, VersionVector } from "../../../crdt/index.ts";
 import { VectorCodec } from "../../../src/cluster/placement/migration/vector-codec.ts";
 import { CutoverWatermarks } from "../../../src/cluster/placement/migration/watermarks.ts";
 import { EVERYWHERE } from "../../../src/cluster/placement/shard-map.ts";
-import { present } from "../../../src/core/kernel/assert.ts";
 import type { ControlState } from "../../../src/core/metadata/state.ts";
+import { present } from "../../../src/kernel/assert.ts";
 import { Unavailable } from "../../../src/replica/api.ts";
 import { pastRuns } from "../../sim/past-runs.ts";
 

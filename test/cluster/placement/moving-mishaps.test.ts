@@ -1,6 +1,6 @@
 import { expect, it } from "vitest";
 import * as Y from "yjs";
-import { present } from "../../../src/core/kernel/assert.ts";
+import { present } from "../../../src/kernel/assert.ts";
 import type { SimCluster, SimClusterOptions } from "../../sim/cluster.ts";
 import { founded, nodesIn, runningAt, setHome, settled } from "../../sim/homes.ts";
 import { beginMove, moved, movesEnded, phaseOf, setApart } from "../../sim/moves.ts";

@@ -1,6 +1,6 @@
 import { expect, it } from "vitest";
 import { boundedIn } from "../../../crdt/index.ts";
-import { present } from "../../../src/core/kernel/assert.ts";
+import { present } from "../../../src/kernel/assert.ts";
 import type { SimCluster } from "../../sim/cluster.ts";
 import { founded, nodesIn, runningAt, sendJson, setHome, settled } from "../../sim/homes.ts";
 import { beginMove, moved, movesEnded, setApart, storedIn } from "../../sim/moves.ts";

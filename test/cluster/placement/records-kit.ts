@@ -1,5 +1,5 @@
 import type { Shard } from "../../../src/cluster/placement/shard-map.ts";
-import { present } from "../../../src/core/kernel/assert.ts";
+import { present } from "../../../src/kernel/assert.ts";
 import type { SimCluster, SimClusterOptions } from "../../sim/cluster.ts";
 import { founded, holdersNow, nodesIn, runningAt, setHome } from "../../sim/homes.ts";
 import { inCluster } from "../control-plane/clusters.ts";

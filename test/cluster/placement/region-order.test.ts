@@ -1,5 +1,5 @@
 import { expect, it } from "vitest";
-import { present } from "../../../src/core/kernel/assert.ts";
+import { present } from "../../../src/kernel/assert.ts";
 import type { Json } from "../../api/http/harness.ts";
 import { setHome } from "../../sim/homes.ts";
 import { get, put } from "../../sim/scenarios/kit.ts";

@@ -4,7 +4,7 @@ import { mergeTargets } from "../../../src/cluster/backup/archive/merged-targets
 import { verifyCluster } from "../../../src/cluster/backup/archive/verify-all.ts";
 import { startPrivately } from "../../../src/cluster/backup/restore/private-node.ts";
 import { configFor } from "../../../src/cluster/backup/restore/restorer.ts";
-import { parseRegion } from "../../../src/core/kernel/ids.ts";
+import { parseRegion } from "../../../src/kernel/ids.ts";
 import { startNode } from "../../../src/node/node.ts";
 import type { Target } from "../../../src/runtime/env/backup-target.ts";
 import type { SimCluster, SimClusterOptions } from "../../sim/cluster.ts";

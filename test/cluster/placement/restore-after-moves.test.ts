@@ -1,6 +1,6 @@
 import { expect, it } from "vitest";
 import { configFor } from "../../../src/cluster/backup/restore/restorer.ts";
-import { present } from "../../../src/core/kernel/assert.ts";
+import { present } from "../../../src/kernel/assert.ts";
 import type { SimCluster } from "../../sim/cluster.ts";
 import { sendJson, setHome } from "../../sim/homes.ts";
 import { moved } from "../../sim/moves.ts";

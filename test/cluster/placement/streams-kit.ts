@@ -1,7 +1,7 @@
 import { expect } from "vitest";
 import type { Shard } from "../../../src/cluster/placement/shard-map.ts";
-import { present } from "../../../src/core/kernel/assert.ts";
-import { EMPTY_BYTES, fromUtf8 } from "../../../src/core/kernel/bytes.ts";
+import { present } from "../../../src/kernel/assert.ts";
+import { EMPTY_BYTES, fromUtf8 } from "../../../src/kernel/bytes.ts";
 import type { SimCluster, SimClusterOptions } from "../../sim/cluster.ts";
 import { founded, nodesIn, runningAt, sendJson, setHome } from "../../sim/homes.ts";
 import { LifeNetwork } from "../../sim/network.ts";

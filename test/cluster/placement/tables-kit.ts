@@ -1,9 +1,9 @@
-import { InputError, present } from "../../../src/core/kernel/assert.ts";
-import { seededRng } from "../../../src/core/kernel/rng.ts";
 import { homeOf } from "../../../src/core/metadata/homes.ts";
 import type { Engine, EngineQuery } from "../../../src/db/sql/backend.ts";
 import { tableOwnersOf } from "../../../src/db/sql/homes/table-owners.ts";
 import { differences, type NamedRow, nameRows } from "../../../src/db/sql/result-diff.ts";
+import { InputError, present } from "../../../src/kernel/assert.ts";
+import { seededRng } from "../../../src/kernel/rng.ts";
 import { covers } from "../../../src/security/auth/covered-keys.ts";
 import { openMemoryStore } from "../../../src/storage/memory/store.ts";
 import type { KeyRange, RowRead } from "../../../src/storage/store.ts";

@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
 import { allShards, type Shard } from "../../../src/cluster/placement/shard-map.ts";
-import { present } from "../../../src/core/kernel/assert.ts";
 import { LIVE_MAX } from "../../../src/db/sql/live-query-limits.ts";
+import { present } from "../../../src/kernel/assert.ts";
 import { put as request } from "../../replica/cluster.ts";
 import { bearer, type SimCluster } from "../../sim/cluster.ts";
 import { heldAt, holdersNow, newestState, sendJson, setHome, settled, takeSteps } from "../../sim/homes.ts";

@@ -1,7 +1,7 @@
 import { OutcomeUnknown, RaftRefusal } from "../../../src/cluster/raft-driver/refusal.ts";
-import { utf8 } from "../../../src/core/kernel/bytes.ts";
-import { type Rng, seededRng } from "../../../src/core/kernel/rng.ts";
 import type { MemberChange } from "../../../src/core/raft/configuration.ts";
+import { utf8 } from "../../../src/kernel/bytes.ts";
+import { type Rng, seededRng } from "../../../src/kernel/rng.ts";
 import { EVERYONE } from "../../sim/links.ts";
 import type { Member } from "./members.ts";
 import { INSTANCE } from "./members.ts";

@@ -1,7 +1,7 @@
 import { expect, it } from "vitest";
 import { ElectionMonitor, RECENT_MAX, RECENT_MS } from "../../../src/cluster/raft-driver/election-monitor.ts";
 import { RaftStats } from "../../../src/cluster/raft-driver/stats.ts";
-import type { Span, Spans } from "../../../src/core/kernel/span.ts";
+import type { Span, Spans } from "../../../src/kernel/span.ts";
 import { NAMES, type SimGroup, withGroup } from "./sim-group.ts";
 
 // What the Raft driver counts and traces.

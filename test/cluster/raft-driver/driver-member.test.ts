@@ -1,8 +1,8 @@
 import { describe, expect, it } from "vitest";
 import { OutcomeUnknown } from "../../../src/cluster/raft-driver/refusal.ts";
 import { encodeMessage } from "../../../src/cluster/raft-driver/wire.ts";
-import { InputError } from "../../../src/core/kernel/assert.ts";
-import { utf8 } from "../../../src/core/kernel/bytes.ts";
+import { InputError } from "../../../src/kernel/assert.ts";
+import { utf8 } from "../../../src/kernel/bytes.ts";
 import { EVERYONE } from "../../sim/links.ts";
 import { INSTANCE } from "./members.ts";
 import { NAMES, watch, withGroup } from "./sim-group.ts";

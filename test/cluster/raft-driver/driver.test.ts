@@ -1,8 +1,8 @@
 import { describe, expect, it } from "vitest";
 import { OutcomeUnknown, RaftRefusal } from "../../../src/cluster/raft-driver/refusal.ts";
 import { RAFT_SETTINGS } from "../../../src/cluster/raft-driver/settings.ts";
-import { present } from "../../../src/core/kernel/assert.ts";
-import { utf8 } from "../../../src/core/kernel/bytes.ts";
+import { present } from "../../../src/kernel/assert.ts";
+import { utf8 } from "../../../src/kernel/bytes.ts";
 import { readRecords } from "../../../src/storage/raft-records.ts";
 import { EVERYONE } from "../../sim/links.ts";
 import { INSTANCE } from "./members.ts";

@@ -1,9 +1,9 @@
 import { describe, expect, it } from "vitest";
-import { seededRng } from "../../../src/core/kernel/rng.ts";
 import { bootstrapState, type Saved } from "../../../src/core/raft/core.ts";
 import { type Entry, LostLogError } from "../../../src/core/raft/log.ts";
 import type { Message } from "../../../src/core/raft/messages.ts";
 import { Raft } from "../../../src/core/raft/raft.ts";
+import { seededRng } from "../../../src/kernel/rng.ts";
 import { LIMITS } from "../../core/raft/stage.ts";
 import { textBytes } from "../../core/raft/words.ts";
 

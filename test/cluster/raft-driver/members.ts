@@ -2,9 +2,9 @@ import { RaftHost, type RaftHostOptions } from "../../../src/cluster/raft-driver
 import { RaftLinks } from "../../../src/cluster/raft-driver/links.ts";
 import { RAFT_SETTINGS, type RaftSettings } from "../../../src/cluster/raft-driver/settings.ts";
 import type { Applied, StateMachine } from "../../../src/cluster/raft-driver/state-machine.ts";
-import { InputError } from "../../../src/core/kernel/assert.ts";
-import { fromUtf8, utf8 } from "../../../src/core/kernel/bytes.ts";
 import type { Message } from "../../../src/core/raft/messages.ts";
+import { InputError } from "../../../src/kernel/assert.ts";
+import { fromUtf8, utf8 } from "../../../src/kernel/bytes.ts";
 import type { Address, Env, Listener } from "../../../src/runtime/env/env.ts";
 import { makeHello } from "../../../src/runtime/transport/handshake.ts";
 import { PeerListener } from "../../../src/runtime/transport/listener.ts";

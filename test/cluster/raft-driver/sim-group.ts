@@ -1,9 +1,9 @@
 import { expect } from "vitest";
 import { RaftRefusal } from "../../../src/cluster/raft-driver/refusal.ts";
 import type { RaftSettings } from "../../../src/cluster/raft-driver/settings.ts";
-import { present } from "../../../src/core/kernel/assert.ts";
-import { utf8 } from "../../../src/core/kernel/bytes.ts";
 import type { Message } from "../../../src/core/raft/messages.ts";
+import { present } from "../../../src/kernel/assert.ts";
+import { utf8 } from "../../../src/kernel/bytes.ts";
 import type { RaftImage } from "../../../src/storage/memory/raft-store.ts";
 import { readRecords } from "../../../src/storage/raft-records.ts";
 import { SimKernel, type SimNode } from "../../sim/env.ts";

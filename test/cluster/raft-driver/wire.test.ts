@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 import { decodeMessage, encodeMessage } from "../../../src/cluster/raft-driver/wire.ts";
-import { InputError } from "../../../src/core/kernel/assert.ts";
+import { InputError } from "../../../src/kernel/assert.ts";
 import { MESSAGES } from "../../core/raft/messages.ts";
 
 describe("Raft's messages as bytes", () => {

@@ -2,8 +2,8 @@ import { describe, expect, it } from "vitest";
 import type { Add, Cell, Dot, DotKey, Entry } from "../../../crdt/index.ts";
 import { addedCells, dotKey } from "../../../crdt/index.ts";
 import { type Ancestry, ancestryOf, historyOf, type Walked } from "../../../src/core/conflicts/ancestry.ts";
-import { utf8 } from "../../../src/core/kernel/bytes.ts";
-import { parseActorId } from "../../../src/core/kernel/ids.ts";
+import { utf8 } from "../../../src/kernel/bytes.ts";
+import { parseActorId } from "../../../src/kernel/ids.ts";
 
 const ACTOR = parseActorId("eu@m1abc.0000000a");
 const dot = (seq: number): Dot => ({ actor: ACTOR, seq });

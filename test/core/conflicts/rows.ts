@@ -4,8 +4,8 @@ import { withTraces } from "../../../src/core/conflicts/field-provenance.ts";
 import { LWW, type Policy, policyOf } from "../../../src/core/conflicts/policy.ts";
 import { POLICY_NAMES, type PolicyName } from "../../../src/core/conflicts/policy-names.ts";
 import { project } from "../../../src/core/conflicts/projection.ts";
-import { fromUtf8, utf8 } from "../../../src/core/kernel/bytes.ts";
-import { makeActorId, parseNodeId } from "../../../src/core/kernel/ids.ts";
+import { fromUtf8, utf8 } from "../../../src/kernel/bytes.ts";
+import { makeActorId, parseNodeId } from "../../../src/kernel/ids.ts";
 
 export interface Written {
   /** JSON, unless a content type says otherwise. */

@@ -1,8 +1,8 @@
 import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { present } from "../../../src/core/kernel/assert.ts";
 import { type Decision, faultToleranceOf, type Situation } from "../../../src/core/metadata/raft-roles.ts";
 import { votersFor, votersWanted } from "../../../src/core/metadata/state.ts";
+import { present } from "../../../src/kernel/assert.ts";
 import { Cluster, nodeNamed } from "./cluster.ts";
 import { GroupEnv } from "./group-env.ts";
 

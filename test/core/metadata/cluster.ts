@@ -1,10 +1,10 @@
 import { createHash } from "node:crypto";
-import { present } from "../../../src/core/kernel/assert.ts";
 import { apply, type Control, type Result, UNFOUNDED } from "../../../src/core/metadata/apply.ts";
 import { decodeCommand, encodeCommand } from "../../../src/core/metadata/codec.ts";
 import type { Command, CommandOf, Kind } from "../../../src/core/metadata/commands.ts";
 import type { Member, NewMember } from "../../../src/core/metadata/schemas.ts";
 import type { ControlState } from "../../../src/core/metadata/state.ts";
+import { present } from "../../../src/kernel/assert.ts";
 
 export const sha256 = (bytes: Uint8Array): Uint8Array => new Uint8Array(createHash("sha256").update(bytes).digest());
 export const hashOfText = (text: string): string => createHash("sha256").update(text).digest("hex");

@@ -1,6 +1,4 @@
 import { describe, expect, it } from "vitest";
-import { fromUtf8, utf8 } from "../../../src/core/kernel/bytes.ts";
-import { LEVEL_KNOWN } from "../../../src/core/kernel/features.ts";
 import { RECENT_MAX } from "../../../src/core/metadata/apply.ts";
 import {
   COMMAND_BYTES_MAX,
@@ -22,6 +20,8 @@ import { MANY_BYTES_MAX, MAX } from "../../../src/core/metadata/schemas.ts";
 import type { ControlState } from "../../../src/core/metadata/state.ts";
 import { COLUMNS_MAX, DEFAULT_CHARS_MAX, PATH_CHARS_MAX, TABLES_MAX } from "../../../src/core/metadata/tables.ts";
 import { TEXT_BYTES_MAX, TEXTS_MAX } from "../../../src/core/metadata/texts.ts";
+import { fromUtf8, utf8 } from "../../../src/kernel/bytes.ts";
+import { LEVEL_KNOWN } from "../../../src/kernel/features.ts";
 import { Cluster, FOUNDING, foundersOf, hashOfText, instanceOf, nodeNamed } from "./cluster.ts";
 
 const drain = (): Record<string, unknown> => {

@@ -1,10 +1,10 @@
 import { describe, expect, it } from "vitest";
 import { regionsOf } from "../../../src/core/conflicts/policy.ts";
-import { toHex } from "../../../src/core/kernel/bytes.ts";
 import { apply, RECENT_MAX } from "../../../src/core/metadata/apply.ts";
 import { decodeState, encodeState } from "../../../src/core/metadata/codec.ts";
 import { MAX } from "../../../src/core/metadata/schemas.ts";
 import { ownersOf, votersFor, votersWanted } from "../../../src/core/metadata/state.ts";
+import { toHex } from "../../../src/kernel/bytes.ts";
 import { Cluster, FOUNDING, hashOfText, instanceOf, MINUTE_MS, nodeNamed, START_MS } from "./cluster.ts";
 
 const memberOf = (cluster: Cluster, id: string) => cluster.state.members.get(id);

@@ -1,4 +1,3 @@
-import { present } from "../../../src/core/kernel/assert.ts";
 import { advise } from "../../../src/core/metadata/autopilot.ts";
 import {
   ANSWER_MS,
@@ -10,6 +9,7 @@ import {
 import { votersWanted } from "../../../src/core/metadata/state.ts";
 import { type Configuration, changed, isJoint, leaveJoint, NOBODY } from "../../../src/core/raft/configuration.ts";
 import { restored } from "../../../src/core/raft/core.ts";
+import { present } from "../../../src/kernel/assert.ts";
 import { type Cluster, instanceOf } from "./cluster.ts";
 
 const STEP_MS = 1_000;

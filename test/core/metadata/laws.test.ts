@@ -1,6 +1,5 @@
 import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { equalBytes } from "../../../src/core/kernel/bytes.ts";
 import { apply, RECENT_MAX, UNFOUNDED } from "../../../src/core/metadata/apply.ts";
 import {
   decodeCommand,
@@ -17,6 +16,7 @@ import { MAX } from "../../../src/core/metadata/schemas.ts";
 import { votersWanted } from "../../../src/core/metadata/state.ts";
 import { ControlMachine } from "../../../src/core/metadata/state-machine.ts";
 import { viewOf } from "../../../src/core/metadata/view.ts";
+import { equalBytes } from "../../../src/kernel/bytes.ts";
 import { history, lived, type Moment } from "./arbitraries.ts";
 import { Cluster, hashOfText, nodeNamed, sha256 } from "./cluster.ts";
 

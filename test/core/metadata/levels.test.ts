@@ -1,9 +1,9 @@
 import { expect, it } from "vitest";
 import { BUCKET_TYPES } from "../../../crdt/type-names.ts";
 import { POLICIES, POLICY_NAMES } from "../../../src/core/conflicts/policy-names.ts";
-import { LEVEL_KNOWN, levelWith } from "../../../src/core/kernel/features.ts";
 import { levelNeeded } from "../../../src/core/metadata/commands.ts";
 import { policySchema } from "../../../src/core/metadata/schemas.ts";
+import { LEVEL_KNOWN, levelWith } from "../../../src/kernel/features.ts";
 
 it("what nodes of level 1 can't read takes level 2", () => {
   const kind = "set-policy";

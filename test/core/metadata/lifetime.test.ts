@@ -1,12 +1,12 @@
 import { expect, it } from "vitest";
 import { keysNeededIn } from "../../../src/cluster/placement/shards/bucket-keys.ts";
-import { present } from "../../../src/core/kernel/assert.ts";
 import { decodeState, encodeState } from "../../../src/core/metadata/codec.ts";
 import { hasDerivedKey } from "../../../src/core/metadata/default-key.ts";
 import { DROPPED_KEYS_MAX, droppedNames } from "../../../src/core/metadata/dropped-keys.ts";
 import { SHARD_NUMBER_MAX, SHORT_SHARD_NUMBER_MAX } from "../../../src/core/metadata/homes.ts";
 import { MAX } from "../../../src/core/metadata/schemas.ts";
 import type { ControlState } from "../../../src/core/metadata/state.ts";
+import { present } from "../../../src/kernel/assert.ts";
 import { countKeys } from "../../../src/replica/encryption/key-wrapping.ts";
 import { Cluster } from "./cluster.ts";
 

@@ -1,8 +1,5 @@
 import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { present } from "../../../src/core/kernel/assert.ts";
-import { utf8 } from "../../../src/core/kernel/bytes.ts";
-import { LEVEL_KNOWN } from "../../../src/core/kernel/features.ts";
 import { apply, type Control, UNFOUNDED } from "../../../src/core/metadata/apply.ts";
 import { canonicalJson, encodeCommand, encodeControl, encodeState, hashOf } from "../../../src/core/metadata/codec.ts";
 import type { Command } from "../../../src/core/metadata/commands.ts";
@@ -12,6 +9,9 @@ import { ControlMachine } from "../../../src/core/metadata/state-machine.ts";
 import { decodeStateTransfer, encodeStateTransfer } from "../../../src/core/metadata/state-transfer.ts";
 import { type Tree, viewOf } from "../../../src/core/metadata/view.ts";
 import { WatchFeed } from "../../../src/core/metadata/watch-feed.ts";
+import { present } from "../../../src/kernel/assert.ts";
+import { utf8 } from "../../../src/kernel/bytes.ts";
+import { LEVEL_KNOWN } from "../../../src/kernel/features.ts";
 import { history, lived, type Moment } from "./arbitraries.ts";
 import { Cluster, FOUNDING, foundersOf, instanceOf, nodeNamed, sha256 } from "./cluster.ts";
 

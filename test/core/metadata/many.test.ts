@@ -1,11 +1,11 @@
 import { expect, it, vi } from "vitest";
-import { present } from "../../../src/core/kernel/assert.ts";
-import { levelWith } from "../../../src/core/kernel/features.ts";
 import { decodeState, encodeState, STATE_BYTES_MAX } from "../../../src/core/metadata/codec.ts";
 import { MANY_BYTES_MAX, MANY_MAX, MAX } from "../../../src/core/metadata/schemas.ts";
 import { jsonBytesOf, withRow } from "../../../src/core/metadata/setting-commands.ts";
 import { decodeStateTransfer, encodeStateTransfer } from "../../../src/core/metadata/state-transfer.ts";
 import { WatchFeed } from "../../../src/core/metadata/watch-feed.ts";
+import { present } from "../../../src/kernel/assert.ts";
+import { levelWith } from "../../../src/kernel/features.ts";
 import { Cluster, hashOfText, START_MS } from "./cluster.ts";
 
 const token = { hash: hashOfText("secret"), label: "", roles: ["reader"], expiresAtMs: START_MS + 1e9 };

@@ -1,10 +1,10 @@
 import { describe, expect, it } from "vitest";
-import { present } from "../../../src/core/kernel/assert.ts";
-import { utf8, Writer } from "../../../src/core/kernel/bytes.ts";
 import { encodeCommand, encodeState } from "../../../src/core/metadata/codec.ts";
 import { ControlMachine } from "../../../src/core/metadata/state-machine.ts";
 import { decodeStateTransfer, encodeStateTransfer, PAST_BYTES_MAX } from "../../../src/core/metadata/state-transfer.ts";
 import { FEED_EVENTS_MAX, type VersionEvent } from "../../../src/core/metadata/watch-feed.ts";
+import { present } from "../../../src/kernel/assert.ts";
+import { utf8, Writer } from "../../../src/kernel/bytes.ts";
 import { Cluster, FOUNDING, foundersOf, instanceOf, nodeNamed, sha256 } from "./cluster.ts";
 
 /** A member of the group, with all that its log came to. */

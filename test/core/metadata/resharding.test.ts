@@ -1,8 +1,8 @@
 import { expect, it } from "vitest";
 import { whyNoRoom } from "../../../src/cluster/placement/resharding/preflight.ts";
-import { present } from "../../../src/core/kernel/assert.ts";
 import { levelNeeded } from "../../../src/core/metadata/commands.ts";
 import { MOVES_MAX, PINS_AT_ONCE, PINS_MAX } from "../../../src/core/metadata/moves.ts";
+import { present } from "../../../src/kernel/assert.ts";
 import { GIB, specs, Table } from "../../cluster/placement/balancer/table.ts";
 import type { Fields } from "./cluster.ts";
 

@@ -1,6 +1,6 @@
 import { readFileSync } from "node:fs";
 import { expect, test } from "vitest";
-import { LEVEL_KNOWN } from "../../../src/core/kernel/features.ts";
+import { LEVEL_KNOWN } from "../../../src/kernel/features.ts";
 import { SCHEMA_VERSION } from "../../../src/storage/sqlite/schema.ts";
 
 test("the manual says which feature levels and store schemas this version knows", () => {

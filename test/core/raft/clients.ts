@@ -1,5 +1,5 @@
-import type { Rng } from "../../../src/core/kernel/rng.ts";
 import type { Id } from "../../../src/core/raft/quorum.ts";
+import type { Rng } from "../../../src/kernel/rng.ts";
 import type { Agenda } from "./agenda.ts";
 import type { Operation } from "./history.ts";
 import { encodeCommand, type Outcome } from "./machine.ts";

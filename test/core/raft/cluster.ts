@@ -1,9 +1,9 @@
-import { present } from "../../../src/core/kernel/assert.ts";
-import { type Rng, seededRng } from "../../../src/core/kernel/rng.ts";
 import { memberIds, voteOf } from "../../../src/core/raft/configuration.ts";
 import { bootstrapState, NOTHING_SAVED } from "../../../src/core/raft/core.ts";
 import type { Message } from "../../../src/core/raft/messages.ts";
 import type { Id } from "../../../src/core/raft/quorum.ts";
+import { present } from "../../../src/kernel/assert.ts";
+import { type Rng, seededRng } from "../../../src/kernel/rng.ts";
 import { type EventKind, hashText, NOBODY, Trace } from "../../sim/trace.ts";
 import { Agenda } from "./agenda.ts";
 import { Client } from "./clients.ts";

@@ -1,6 +1,5 @@
 import { basename } from "node:path";
 import { describe, expect, it } from "vitest";
-import { InputError } from "../../../src/core/kernel/assert.ts";
 import {
   enterJoint,
   type Group,
@@ -10,6 +9,7 @@ import {
   simple,
 } from "../../../src/core/raft/configuration.ts";
 import { jointCommitted, jointVote, majorityCommitted, majorityVote } from "../../../src/core/raft/quorum.ts";
+import { InputError } from "../../../src/kernel/assert.ts";
 import { skipWithoutData } from "../../conformance-data.ts";
 import { type Directive, directiveFiles, parseDirectives } from "./directives.ts";
 

@@ -1,8 +1,8 @@
-import { assert } from "../../../src/core/kernel/assert.ts";
-import type { Rng } from "../../../src/core/kernel/rng.ts";
 import type { HardState, Saved } from "../../../src/core/raft/core.ts";
 import type { Entry, Snapshot } from "../../../src/core/raft/log.ts";
 import type { Ready } from "../../../src/core/raft/raft.ts";
+import { assert } from "../../../src/kernel/assert.ts";
+import type { Rng } from "../../../src/kernel/rng.ts";
 
 type Write =
   | { readonly kind: "install" | "compact"; readonly snapshot: Snapshot }

@@ -1,10 +1,10 @@
 import { expect, it } from "vitest";
 import { coreConfig, RAFT_SETTINGS } from "../../../src/cluster/raft-driver/settings.ts";
-import { EMPTY_BYTES } from "../../../src/core/kernel/bytes.ts";
-import { seededRng } from "../../../src/core/kernel/rng.ts";
 import { bootstrapState } from "../../../src/core/raft/core.ts";
 import type { Message } from "../../../src/core/raft/messages.ts";
 import { Raft } from "../../../src/core/raft/raft.ts";
+import { EMPTY_BYTES } from "../../../src/kernel/bytes.ts";
+import { seededRng } from "../../../src/kernel/rng.ts";
 
 // Node `a` has a log that ends at index 1, and learns outside that log that a later index is committed.
 

@@ -1,6 +1,6 @@
-import { utf8 } from "../../../src/core/kernel/bytes.ts";
 import type { Entry, Payload, Snapshot } from "../../../src/core/raft/log.ts";
 import type { Message } from "../../../src/core/raft/messages.ts";
+import { utf8 } from "../../../src/kernel/bytes.ts";
 
 // One of each, for whoever writes or reads them.
 

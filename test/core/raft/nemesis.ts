@@ -1,7 +1,7 @@
-import { type Rng, shuffle } from "../../../src/core/kernel/rng.ts";
 import type { Configuration, GroupChange, MemberChange } from "../../../src/core/raft/configuration.ts";
 import { isJoint, memberIds } from "../../../src/core/raft/configuration.ts";
 import type { Id } from "../../../src/core/raft/quorum.ts";
+import { type Rng, shuffle } from "../../../src/kernel/rng.ts";
 import type { Agenda } from "./agenda.ts";
 import type { Network } from "./network.ts";
 import { isRefusal, type SimNode } from "./node.ts";

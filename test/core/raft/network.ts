@@ -1,6 +1,6 @@
-import type { Rng } from "../../../src/core/kernel/rng.ts";
 import type { Message } from "../../../src/core/raft/messages.ts";
 import type { Id } from "../../../src/core/raft/quorum.ts";
+import type { Rng } from "../../../src/kernel/rng.ts";
 import type { Agenda } from "./agenda.ts";
 import type { NetworkPlan } from "./plan.ts";
 

@@ -1,10 +1,10 @@
-import { InputError, InternalError } from "../../../src/core/kernel/assert.ts";
-import type { Rng } from "../../../src/core/kernel/rng.ts";
 import type { RaftConfig, Saved } from "../../../src/core/raft/core.ts";
 import type { Entry, Payload } from "../../../src/core/raft/log.ts";
 import type { Message } from "../../../src/core/raft/messages.ts";
 import type { Id } from "../../../src/core/raft/quorum.ts";
 import { Raft, type Ready } from "../../../src/core/raft/raft.ts";
+import { InputError, InternalError } from "../../../src/kernel/assert.ts";
+import type { Rng } from "../../../src/kernel/rng.ts";
 import type { EventKind } from "../../sim/trace.ts";
 import type { Agenda } from "./agenda.ts";
 import { Disk } from "./disk.ts";

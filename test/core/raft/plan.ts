@@ -1,5 +1,5 @@
-import { type Rng, seededRng } from "../../../src/core/kernel/rng.ts";
 import type { RaftConfig } from "../../../src/core/raft/core.ts";
+import { type Rng, seededRng } from "../../../src/kernel/rng.ts";
 
 export const FAULTS = ["crash", "cut", "stall", "compact", "change", "transfer", "damage"] as const;
 export type Fault = (typeof FAULTS)[number];

@@ -1,8 +1,8 @@
 import { describe, expect, it } from "vitest";
-import { seededRng } from "../../../src/core/kernel/rng.ts";
 import { bootstrapState, type Saved } from "../../../src/core/raft/core.ts";
 import type { Entry } from "../../../src/core/raft/log.ts";
 import { Raft, type Ready } from "../../../src/core/raft/raft.ts";
+import { seededRng } from "../../../src/kernel/rng.ts";
 import { Safety, type Violation } from "./safety.ts";
 import { LIMITS } from "./stage.ts";
 import { textBytes } from "./words.ts";

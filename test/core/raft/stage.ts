@@ -1,11 +1,11 @@
-import { InputError, present } from "../../../src/core/kernel/assert.ts";
-import { type Rng, seededRng } from "../../../src/core/kernel/rng.ts";
 import type { GroupChange } from "../../../src/core/raft/configuration.ts";
 import { bootstrapState, NOTHING_SAVED, type RaftConfig, type Saved } from "../../../src/core/raft/core.ts";
 import type { Payload } from "../../../src/core/raft/log.ts";
 import type { Message } from "../../../src/core/raft/messages.ts";
 import type { Id } from "../../../src/core/raft/quorum.ts";
 import { Raft, type Ready } from "../../../src/core/raft/raft.ts";
+import { InputError, present } from "../../../src/kernel/assert.ts";
+import { type Rng, seededRng } from "../../../src/kernel/rng.ts";
 import { Disk } from "./disk.ts";
 import { Safety } from "./safety.ts";
 import { entryText, groupOf, messageText, textBytes } from "./words.ts";

@@ -1,7 +1,7 @@
-import { InternalError } from "../../../src/core/kernel/assert.ts";
 import type { GroupChange, MemberChange } from "../../../src/core/raft/configuration.ts";
 import { type RaftConfig, savedGroup } from "../../../src/core/raft/core.ts";
 import type { Message } from "../../../src/core/raft/messages.ts";
+import { InternalError } from "../../../src/kernel/assert.ts";
 import { Violation } from "./safety.ts";
 import { commands, Stage } from "./stage.ts";
 import { entryText, groupOf, messageText } from "./words.ts";

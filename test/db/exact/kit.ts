@@ -1,9 +1,9 @@
 import { expect, onTestFinished, vi } from "vitest";
 import { decodeRow, isTombstone, type Row, type TombstoneCell } from "../../../crdt/index.ts";
 import { ControlPlane } from "../../../src/cluster/control-plane/control-plane.ts";
-import { present } from "../../../src/core/kernel/assert.ts";
-import { isMarkKey } from "../../../src/core/kernel/device-mark-keys.ts";
 import type { ControlState } from "../../../src/core/metadata/state.ts";
+import { present } from "../../../src/kernel/assert.ts";
+import { isMarkKey } from "../../../src/kernel/device-mark-keys.ts";
 import { ReplicaSet } from "../../../src/replica/types/replica-set.ts";
 import type { MemoryRow } from "../../../src/storage/memory/image.ts";
 import type { Json } from "../../api/http/harness.ts";

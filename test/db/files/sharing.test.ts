@@ -1,6 +1,6 @@
 import { expect, it } from "vitest";
 import { type Attachment, connect, type MapOf, type Options } from "../../../src/client/index.ts";
-import { present } from "../../../src/core/kernel/assert.ts";
+import { present } from "../../../src/kernel/assert.ts";
 import { content, md5 } from "../../api/s3/client.ts";
 import { placesFor, placesWith, shardOf } from "../../api/s3/homes-kit.ts";
 import { alike } from "../../cluster/control-plane/clusters.ts";

@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import * as Y from "yjs";
-import { seededRng } from "../../../src/core/kernel/rng.ts";
 import { toBase64 } from "../../../src/db/values/values.ts";
+import { seededRng } from "../../../src/kernel/rng.ts";
 import { withBox } from "../../api/s3/box.ts";
 import { sendJson } from "../../sim/homes.ts";
 import { Phone } from "../../sim/phone.ts";

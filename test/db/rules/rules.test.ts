@@ -1,7 +1,7 @@
 import * as Automerge from "@automerge/automerge";
 import { decode, encode } from "cbor-x";
 import { describe, expect, test } from "vitest";
-import type { Claims } from "../../../src/core/kernel/jwt-claims.ts";
+import type { Claims } from "../../../src/kernel/jwt-claims.ts";
 import { fillIn, RULES_OF_PATTERN_MAX } from "../../../src/security/auth/key-rules.ts";
 import { callerFrom, grantsText, Principal } from "../../../src/security/auth/principal.ts";
 import type { Json } from "../../api/http/harness.ts";

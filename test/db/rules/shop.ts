@@ -1,7 +1,7 @@
 import * as Automerge from "@automerge/automerge";
 import { expect } from "vitest";
 import { grantOf } from "../../../src/client/app/grants.ts";
-import { utf8 } from "../../../src/core/kernel/bytes.ts";
+import { utf8 } from "../../../src/kernel/bytes.ts";
 import type { Grant } from "../../../src/security/auth/key-rules.ts";
 import { exchange, type Json, makeNode, type Node } from "../../api/http/harness.ts";
 import { makeTestEnv } from "../../api/http/test-env.ts";

@@ -1,7 +1,7 @@
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { elementsOf, jsonOf, membersOf } from "../../../src/core/conflicts/json-text.ts";
-import { present } from "../../../src/core/kernel/assert.ts";
+import { present } from "../../../src/kernel/assert.ts";
 import { makeNode } from "../../api/http/harness.ts";
 
 // Sends the official JSON-Schema-Test-Suite through the HTTP API, with the suite's own JSON text so that numbers keep their digits.

@@ -1,11 +1,11 @@
 import { expect, it, vi } from "vitest";
 import { VersionVector } from "../../../crdt/index.ts";
 import { Policies } from "../../../src/core/conflicts/policy.ts";
-import { levelWith } from "../../../src/core/kernel/features.ts";
-import { seededRng } from "../../../src/core/kernel/rng.ts";
 import type { AgreedTable } from "../../../src/core/metadata/tables.ts";
 import { Materializer } from "../../../src/db/sql/materializer.ts";
 import type { TableMaterializer } from "../../../src/db/sql/table-state.ts";
+import { levelWith } from "../../../src/kernel/features.ts";
+import { seededRng } from "../../../src/kernel/rng.ts";
 import { openMemoryStore } from "../../../src/storage/memory/store.ts";
 import { type Member, put, ReplicaCluster } from "../../replica/cluster.ts";
 import { SimTables } from "../../sim/tables.ts";

@@ -1,13 +1,13 @@
 import { describe, expect, it } from "vitest";
 import { type Content, dotKey, encodeRow, type Row } from "../../../crdt/index.ts";
 import { LWW } from "../../../src/core/conflicts/policy.ts";
-import { utf8 } from "../../../src/core/kernel/bytes.ts";
-import { parseActorId } from "../../../src/core/kernel/ids.ts";
 import type { RowChange } from "../../../src/db/sql/api.ts";
 import { withStrictNames } from "../../../src/db/sql/quoted-names.ts";
 import { differences, nameRows } from "../../../src/db/sql/result-diff.ts";
 import { storedRow, tableRow } from "../../../src/db/sql/rows.ts";
 import { readStatement } from "../../../src/db/sql/statement.ts";
+import { utf8 } from "../../../src/kernel/bytes.ts";
+import { parseActorId } from "../../../src/kernel/ids.ts";
 
 describe("a word in double quotes", () => {
   const strict = (sql: string): string => withStrictNames(readStatement(sql, []), ["title", "cents"]).sql;

@@ -1,9 +1,9 @@
 import { expect, it } from "vitest";
 import { Policies } from "../../../src/core/conflicts/policy.ts";
-import { seededRng } from "../../../src/core/kernel/rng.ts";
 import type { Declaration } from "../../../src/core/metadata/tables.ts";
 import type { Engine } from "../../../src/db/sql/backend.ts";
 import { Queries } from "../../../src/db/sql/queries.ts";
+import { seededRng } from "../../../src/kernel/rng.ts";
 import { put, ReplicaCluster } from "../../replica/cluster.ts";
 import { SimTables } from "../../sim/tables.ts";
 

@@ -1,13 +1,13 @@
 import { expect, it } from "vitest";
 import { Policies } from "../../../src/core/conflicts/policy.ts";
-import { KeyIndex } from "../../../src/core/kernel/key-index.ts";
-import { isIn, type RuleRanges } from "../../../src/core/kernel/key-ranges.ts";
-import { seededRng } from "../../../src/core/kernel/rng.ts";
 import type { Declaration } from "../../../src/core/metadata/tables.ts";
 import type { LiveQuery } from "../../../src/db/sql/api.ts";
 import type { Engine } from "../../../src/db/sql/backend.ts";
 import { LIVE_MAX } from "../../../src/db/sql/live-query-limits.ts";
 import { Queries } from "../../../src/db/sql/queries.ts";
+import { KeyIndex } from "../../../src/kernel/key-index.ts";
+import { isIn, type RuleRanges } from "../../../src/kernel/key-ranges.ts";
+import { seededRng } from "../../../src/kernel/rng.ts";
 import { put, ReplicaCluster } from "../../replica/cluster.ts";
 import { rngFor, SEED } from "../../seed.ts";
 import { SimTables } from "../../sim/tables.ts";

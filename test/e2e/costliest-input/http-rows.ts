@@ -1,9 +1,9 @@
 import { EMPTY_ROW, encodeElement, encodeEntry, openRow, planWrite } from "../../../crdt/index.ts";
 import { encodeLog } from "../../../src/cluster/backup/archive/contents.ts";
-import { parseActorId } from "../../../src/core/kernel/ids.ts";
-import { sizesOf } from "../../../src/core/kernel/memory-sizes.ts";
 import { requestWeightMax, WEIGHTS } from "../../../src/db/request-limits.ts";
 import { weighJson } from "../../../src/db/values/json-scanner.ts";
+import { parseActorId } from "../../../src/kernel/ids.ts";
+import { sizesOf } from "../../../src/kernel/memory-sizes.ts";
 import {
   BODY_BYTES,
   distinctObjects,

@@ -1,7 +1,7 @@
 import { createHash } from "node:crypto";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { saltProof } from "../../../src/cluster/control-plane/init-cluster.ts";
-import { fromHex } from "../../../src/core/kernel/bytes.ts";
+import { fromHex } from "../../../src/kernel/bytes.ts";
 import { type HttpOutcome, type Outcome, SmallNode } from "./harness.ts";
 import { gets, HEAVY_JSON, LARGE_ADD, largeSet, ROWS } from "./http-rows.ts";
 import { BODY_BYTES, tinyContainers, VALUE_BYTES } from "./shapes.ts";

@@ -1,5 +1,5 @@
 import { createHash } from "node:crypto";
-import type { Rng } from "../../../src/core/kernel/rng.ts";
+import type { Rng } from "../../../src/kernel/rng.ts";
 
 // Random commands whose replies don't depend on when they run. They avoid only the deliberate differences from Valkey.
 

@@ -2,7 +2,7 @@ import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { Discovery, type DiscoveryEffect, type DiscoveryEvent, SEEDS_MAX } from "../../../gossip/discovery/machine.ts";
 import type { Endpoint } from "../../../gossip/wire/address.ts";
-import { type Rng, seededRng } from "../../../src/core/kernel/rng.ts";
+import { type Rng, seededRng } from "../../../src/kernel/rng.ts";
 
 const at = (n: number): Endpoint => ({ host: `10.0.${n >> 8}.${n & 255}`, port: 7002 });
 

@@ -1,6 +1,6 @@
 import { describe, expect, test } from "vitest";
 import { parseSeed } from "../../../gossip/discovery/notation.ts";
-import { InputError } from "../../../src/core/kernel/assert.ts";
+import { InputError } from "../../../src/kernel/assert.ts";
 
 function refusal(text: string): string {
   try {

@@ -2,7 +2,7 @@ import { createSocket, type Socket } from "node:dgram";
 import { once } from "node:events";
 import { createServer, type Server } from "node:net";
 import { ipToBytes } from "../../../gossip/wire/address.ts";
-import { present } from "../../../src/core/kernel/assert.ts";
+import { present } from "../../../src/kernel/assert.ts";
 import type { Address } from "../../../src/runtime/env/env.ts";
 
 // A DNS server in the bytes of RFC 1035, 2782 and 3596. Node's resolver (c-ares) is the one who has to understand it.

@@ -13,7 +13,7 @@ import {
 } from "../../../gossip/wire/serf.ts";
 import { encodeStream, StreamDecoder, type StreamMessage } from "../../../gossip/wire/stream.ts";
 import { decodeTags, encodeTags } from "../../../gossip/wire/tags.ts";
-import { fromHex, toHex } from "../../../src/core/kernel/bytes.ts";
+import { fromHex, toHex } from "../../../src/kernel/bytes.ts";
 import { conformanceFolder, skipWithoutData } from "../../conformance-data.ts";
 import { BARE, keyring, labelled } from "../envelopes.ts";
 

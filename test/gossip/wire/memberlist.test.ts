@@ -6,7 +6,7 @@ import { MsgpackReader, MsgpackWriter } from "../../../gossip/wire/msgpack.ts";
 import { crc32, decodePacket, encodePacket, PACKET_BYTES, roomForMessages } from "../../../gossip/wire/packet.ts";
 import { encodeStream, StreamDecoder, type StreamMessage } from "../../../gossip/wire/stream.ts";
 import { decodeTags, encodeTags } from "../../../gossip/wire/tags.ts";
-import { concatBytes, fromHex, toHex, utf8 } from "../../../src/core/kernel/bytes.ts";
+import { concatBytes, fromHex, toHex, utf8 } from "../../../src/kernel/bytes.ts";
 import { slugOf } from "../../wire/slug.ts";
 import { BARE, labelled } from "../envelopes.ts";
 

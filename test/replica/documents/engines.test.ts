@@ -3,7 +3,7 @@ import * as A from "@automerge/automerge";
 import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import * as Y from "yjs";
-import { isWellFormed } from "../../../src/core/kernel/bytes.ts";
+import { isWellFormed } from "../../../src/kernel/bytes.ts";
 import { automerge } from "../../../src/replica/documents/automerge.ts";
 import { textEdits } from "../../../src/replica/documents/text-diff.ts";
 import { yjs } from "../../../src/replica/documents/yjs.ts";

@@ -1,7 +1,7 @@
 import { createDecoder, readVarString, readVarUint, readVarUint8Array } from "lib0/decoding";
 import { createEncoder, toUint8Array, writeVarString, writeVarUint, writeVarUint8Array } from "lib0/encoding";
 import * as Y from "yjs";
-import { fromUtf8 } from "../../../src/core/kernel/bytes.ts";
+import { fromUtf8 } from "../../../src/kernel/bytes.ts";
 import { openSocket, type Socket } from "../../cluster/placement/streams-kit.ts";
 import type { SimCluster } from "../../sim/cluster.ts";
 

@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 import type { GossipHost } from "../../../gossip/drivers/gossip-host.ts";
-import { parseNodeId } from "../../../src/core/kernel/ids.ts";
+import { parseNodeId } from "../../../src/kernel/ids.ts";
 import { peerAddressOf } from "../../../src/node/member-meta.ts";
 
 function gossipThatSays(meta: Record<string, string>, state = "alive"): GossipHost {

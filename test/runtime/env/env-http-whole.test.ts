@@ -2,7 +2,7 @@ import { connect } from "node:net";
 import { setTimeout } from "node:timers/promises";
 import * as fc from "fast-check";
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { toHex, utf8 } from "../../../src/core/kernel/bytes.ts";
+import { toHex, utf8 } from "../../../src/kernel/bytes.ts";
 import type { BufferedHandler, HttpHandler, Listener, Log } from "../../../src/runtime/env/env.ts";
 import { makeRealEnv } from "./listener-env.ts";
 

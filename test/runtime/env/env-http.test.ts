@@ -1,6 +1,6 @@
 import { connect, type Socket } from "node:net";
 import { afterEach, beforeAll, beforeEach, describe, expect, test } from "vitest";
-import { fromUtf8 } from "../../../src/core/kernel/bytes.ts";
+import { fromUtf8 } from "../../../src/kernel/bytes.ts";
 import type { BufferedRequest, BufferedResponse, Listener, Log } from "../../../src/runtime/env/env.ts";
 import { wait } from "../../../src/runtime/env/env-claims.test-kit.ts";
 import { makeRealEnv } from "./listener-env.ts";

@@ -9,7 +9,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { type ConnectionOptions, connect as connectTls, type TLSSocket } from "node:tls";
 import { afterAll, describe, expect, onTestFinished, test } from "vitest";
 import { WebSocket } from "ws";
-import { present } from "../../../src/core/kernel/assert.ts";
+import { present } from "../../../src/kernel/assert.ts";
 import type { Connection, Env, HttpHandler, Listener, Log, SocketHandler } from "../../../src/runtime/env/env.ts";
 import { makeRealEnv } from "../../../src/runtime/env/real/env.ts";
 import { BatchReader, BatchWriter, EVENT } from "../../../src/runtime/env/real/socket-thread/batches.ts";

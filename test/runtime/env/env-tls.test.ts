@@ -6,7 +6,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { connect as connectTls } from "node:tls";
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
-import { fromUtf8 } from "../../../src/core/kernel/bytes.ts";
+import { fromUtf8 } from "../../../src/kernel/bytes.ts";
 import type { CertificateFiles, Env, Listener, Log, Stream } from "../../../src/runtime/env/env.ts";
 import { type Claim, poll } from "../../../src/runtime/env/env-claims.test-kit.ts";
 import { claimStreamEnds, claimStreams } from "../../../src/runtime/env/env-streams.test-kit.ts";

@@ -1,6 +1,6 @@
 import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { InputError } from "../../../src/core/kernel/assert.ts";
+import { InputError } from "../../../src/kernel/assert.ts";
 import { encodeFrame, FrameReader, MAX_FRAME_BYTES } from "../../../src/runtime/transport/frames.ts";
 
 describe("frames of the peer port", () => {

@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 import { z } from "zod";
-import { InputError } from "../../../src/core/kernel/assert.ts";
+import { InputError } from "../../../src/kernel/assert.ts";
 import { sleep } from "../../../src/runtime/async/sleep.ts";
 import { type Channel, Channels, type Message } from "../../../src/runtime/transport/channels.ts";
 import { Dialer } from "../../../src/runtime/transport/dialer.ts";

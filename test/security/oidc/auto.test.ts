@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { utf8 } from "../../../src/core/kernel/bytes.ts";
+import { utf8 } from "../../../src/kernel/bytes.ts";
 import { configOfNode } from "../../../src/runtime/config/config.ts";
 import type { MessageSocket } from "../../../src/runtime/env/env.ts";
 import { sha256 } from "../../../src/runtime/env/real/env.ts";

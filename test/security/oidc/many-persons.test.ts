@@ -1,7 +1,7 @@
 import { expect, onTestFinished, test, vi } from "vitest";
-import { LruMap } from "../../../src/core/kernel/lru-map.ts";
 import { NOTIFIED_AT_ONCE } from "../../../src/db/changes/followers.ts";
 import { MAX_FEED_CHARS, MAX_SESSIONS, MAX_TOKEN_CHARS } from "../../../src/db/tokens/tokens.ts";
+import { LruMap } from "../../../src/kernel/lru-map.ts";
 import { ChangedKeys } from "../../../src/replica/read/changed-keys.ts";
 import { StreamBudget } from "../../../src/security/auth/stream-budget.ts";
 import { JWT_CHARS_MAX } from "../../../src/security/oidc/jwt.ts";

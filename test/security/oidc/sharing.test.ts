@@ -1,8 +1,8 @@
 import { describe, expect, test } from "vitest";
 import { grantOf } from "../../../src/client/app/grants.ts";
-import { sizesOf } from "../../../src/core/kernel/memory-sizes.ts";
 import { levelNeeded } from "../../../src/core/metadata/commands.ts";
 import { newlyShared, type Rights } from "../../../src/core/metadata/issuer-overlap.ts";
+import { sizesOf } from "../../../src/kernel/memory-sizes.ts";
 import { type Grant, RULES_OF_PATTERN_MAX } from "../../../src/security/auth/key-rules.ts";
 import { exchange, type Json, until } from "../../api/http/harness.ts";
 import { DISK, readUntil, Shop } from "../../db/rules/shop.ts";

@@ -2,7 +2,7 @@ import { createHmac, generateKeyPairSync, sign } from "node:crypto";
 import { SignJWT } from "jose";
 import { expect, test, vi } from "vitest";
 import { TRIAL_AUDIENCE, TrialIssuer } from "../../../src/cli/demo/trial-issuer.ts";
-import { utf8 } from "../../../src/core/kernel/bytes.ts";
+import { utf8 } from "../../../src/kernel/bytes.ts";
 import type { HttpGet, HttpGetResponse } from "../../../src/runtime/env/env.ts";
 import { sha256 } from "../../../src/runtime/env/real/env.ts";
 import { fetchKeys } from "../../../src/security/oidc/discovery.ts";

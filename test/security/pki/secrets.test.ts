@@ -1,5 +1,5 @@
 import { expect, it } from "vitest";
-import { utf8 } from "../../../src/core/kernel/bytes.ts";
+import { utf8 } from "../../../src/kernel/bytes.ts";
 import { makeKeyPair } from "../../../src/security/pki/authority.ts";
 import { decryptWith, encryptFor } from "../../../src/security/pki/key-exchange.ts";
 

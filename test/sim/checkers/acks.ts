@@ -1,5 +1,5 @@
 import { ActorIndex, lastSeq, ShortVectors, VersionVector } from "../../../crdt/index.ts";
-import { equalBytes } from "../../../src/core/kernel/bytes.ts";
+import { equalBytes } from "../../../src/kernel/bytes.ts";
 import type { Commit } from "../../../src/storage/store.ts";
 import type { DiskState } from "./disk-state.ts";
 import type { Violations } from "./history.ts";

@@ -1,6 +1,6 @@
 import type { Cell, DotKey, Entry } from "../../../crdt/index.ts";
 import { counter, slotTypeOf } from "../../../crdt/index.ts";
-import { toHex } from "../../../src/core/kernel/bytes.ts";
+import { toHex } from "../../../src/kernel/bytes.ts";
 import type { Written } from "./disk-state.ts";
 import { textAfter } from "./documents.ts";
 import { keyId } from "./history.ts";

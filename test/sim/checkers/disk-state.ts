@@ -1,6 +1,6 @@
 import type { Cell, DotKey, Entry, Row, VersionVector } from "../../../crdt/index.ts";
 import { ActorIndex, editsDocument, lastSeq, unpackActors, unpackVectors } from "../../../crdt/index.ts";
-import type { ActorId } from "../../../src/core/kernel/ids.ts";
+import type { ActorId } from "../../../src/kernel/ids.ts";
 import type { StoreImage } from "../../../src/storage/memory/store.ts";
 import type { RowKey } from "../../../src/storage/store.ts";
 import type { KeyId } from "./history.ts";

@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import { utf8 } from "../../../src/core/kernel/bytes.ts";
+import { utf8 } from "../../../src/kernel/bytes.ts";
 import { checkEdits, type DeviceEdit } from "./device-edits.ts";
 import { Excuses, excusesText, type Loss } from "./excuses.ts";
 import { assign, FakeNode, Scene } from "./fake-node.ts";

@@ -12,8 +12,8 @@ import {
   type PartitionState,
   planWrite,
 } from "../../../crdt/index.ts";
-import { toBase64Url, utf8 } from "../../../src/core/kernel/bytes.ts";
-import { makeActorId, parseNodeId } from "../../../src/core/kernel/ids.ts";
+import { toBase64Url, utf8 } from "../../../src/kernel/bytes.ts";
+import { makeActorId, parseNodeId } from "../../../src/kernel/ids.ts";
 import { snapshotCheckpoint } from "../../../src/replica/rows/snapshot-checkpoint.ts";
 import { type MemoryStore, openMemoryStore, type StoreImage } from "../../../src/storage/memory/store.ts";
 import type { Commit } from "../../../src/storage/store.ts";

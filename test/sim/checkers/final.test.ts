@@ -1,8 +1,8 @@
 import { describe, expect, it } from "vitest";
 import { type Entry, encodeElement, type Op, VersionVector } from "../../../crdt/index.ts";
-import { levelWith } from "../../../src/core/kernel/features.ts";
-import { Histogram } from "../../../src/core/kernel/histogram.ts";
-import { makeActorId, parseNodeId } from "../../../src/core/kernel/ids.ts";
+import { levelWith } from "../../../src/kernel/features.ts";
+import { Histogram } from "../../../src/kernel/histogram.ts";
+import { makeActorId, parseNodeId } from "../../../src/kernel/ids.ts";
 import type { ReplicaStatus } from "../../../src/replica/api.ts";
 import { assign, FakeNode, KEY, removeAll, Scene } from "./fake-node.ts";
 import type { Explained, FinalNode } from "./final.ts";

@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
 import type { DotKey, Entry, Op } from "../../../crdt/index.ts";
 import { VersionVector } from "../../../crdt/index.ts";
-import { makeActorId, parseNodeId } from "../../../src/core/kernel/ids.ts";
+import { makeActorId, parseNodeId } from "../../../src/kernel/ids.ts";
 import { Origins } from "./carried.ts";
 import { assign, FakeNode, KEY, removeAll, Scene } from "./fake-node.ts";
 import type { Seen } from "./history.ts";

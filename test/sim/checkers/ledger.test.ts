@@ -1,8 +1,8 @@
 import { describe, expect, it } from "vitest";
 import type { Entry } from "../../../crdt/index.ts";
 import { encodeEntry } from "../../../crdt/index.ts";
-import { utf8 } from "../../../src/core/kernel/bytes.ts";
-import { parseNodeId } from "../../../src/core/kernel/ids.ts";
+import { utf8 } from "../../../src/kernel/bytes.ts";
+import { parseNodeId } from "../../../src/kernel/ids.ts";
 import { damageRow } from "../../../src/storage/memory/store.ts";
 import { commitOf } from "../../../src/storage/store.ts";
 import { assign, FakeNode, KEY, removeAll, Scene } from "./fake-node.ts";

@@ -1,7 +1,7 @@
 import type { Cell, DotKey, Entry, Layout, VersionVector } from "../../../crdt/index.ts";
 import { ActorIndex, addedCells, decodeEntry, dotKey, EMPTY_ROW, lastSeq, leafOf } from "../../../crdt/index.ts";
-import { equalBytes } from "../../../src/core/kernel/bytes.ts";
-import { nodeOfActor } from "../../../src/core/kernel/ids.ts";
+import { equalBytes } from "../../../src/kernel/bytes.ts";
+import { nodeOfActor } from "../../../src/kernel/ids.ts";
 import { LAYOUT } from "../../../src/replica/replica.ts";
 import { readSnapshotCheckpoint } from "../../../src/replica/rows/snapshot-checkpoint.ts";
 import { EMPTY_IMAGE } from "../../../src/storage/memory/image.ts";

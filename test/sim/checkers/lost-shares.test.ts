@@ -1,7 +1,7 @@
 import { expect, it } from "vitest";
 import type { Dot } from "../../../crdt/index.ts";
 import { dotKey } from "../../../crdt/index.ts";
-import { parseActorId } from "../../../src/core/kernel/ids.ts";
+import { parseActorId } from "../../../src/kernel/ids.ts";
 import type { Written } from "./disk-state.ts";
 import { carriedByShares, forkOfShare, lostWithShares } from "./lost-shares.ts";
 

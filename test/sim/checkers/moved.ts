@@ -1,6 +1,6 @@
 import { dotKey } from "../../../crdt/index.ts";
-import type { ActorId } from "../../../src/core/kernel/ids.ts";
 import { SHARD_PARTITIONS } from "../../../src/db/tokens/vector-codec.ts";
+import type { ActorId } from "../../../src/kernel/ids.ts";
 import type { RowKey } from "../../../src/storage/store.ts";
 import { NaiveTwin } from "../../crdt/twin.ts";
 import type { Replicas, SimReplica } from "../replicas.ts";

@@ -1,7 +1,7 @@
 import type { Row } from "../../../crdt/index.ts";
 import { onceOf, valuesOf } from "../../../crdt/index.ts";
 import { project } from "../../../src/core/conflicts/projection.ts";
-import { toHex } from "../../../src/core/kernel/bytes.ts";
+import { toHex } from "../../../src/kernel/bytes.ts";
 import { EVERY } from "../../core/conflicts/rows.ts";
 import type { KeyId, Violations } from "./history.ts";
 

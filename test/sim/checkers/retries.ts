@@ -1,5 +1,5 @@
 import type { Entry } from "../../../crdt/index.ts";
-import { toHex } from "../../../src/core/kernel/bytes.ts";
+import { toHex } from "../../../src/kernel/bytes.ts";
 import type { Excuses, Loss } from "./excuses.ts";
 
 export type Increment = Loss & { readonly entry: Pick<Entry, "request"> };

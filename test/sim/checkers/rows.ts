@@ -1,7 +1,7 @@
 import type { Cell, DotKey, Row } from "../../../crdt/index.ts";
 import { decodeRow, dotKey } from "../../../crdt/index.ts";
-import { equalBytes } from "../../../src/core/kernel/bytes.ts";
-import type { ActorId } from "../../../src/core/kernel/ids.ts";
+import { equalBytes } from "../../../src/kernel/bytes.ts";
+import type { ActorId } from "../../../src/kernel/ids.ts";
 import type { DiskState, Written } from "./disk-state.ts";
 import { seqAt } from "./disk-state.ts";
 import type { Violations } from "./history.ts";

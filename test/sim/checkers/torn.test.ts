@@ -1,5 +1,5 @@
 import { expect, it } from "vitest";
-import { makeActorId, parseNodeId } from "../../../src/core/kernel/ids.ts";
+import { makeActorId, parseNodeId } from "../../../src/kernel/ids.ts";
 import { tornAt } from "./torn.ts";
 
 const [eu, us] = ["eu", "us"].map((name) => makeActorId(parseNodeId(name), 1_000, 7)) as [never, never];

@@ -1,4 +1,4 @@
-import { nodeOfActor } from "../../../src/core/kernel/ids.ts";
+import { nodeOfActor } from "../../../src/kernel/ids.ts";
 import type { Commit } from "../../../src/storage/store.ts";
 import type { DurableCommit } from "../observed.ts";
 

@@ -1,6 +1,6 @@
 import { expect, it } from "vitest";
 import { EVERYWHERE, shardAt } from "../../../src/cluster/placement/shard-map.ts";
-import { utf8 } from "../../../src/core/kernel/bytes.ts";
+import { utf8 } from "../../../src/kernel/bytes.ts";
 import { auxPrefix } from "../../../src/replica/rows/aux-rows.ts";
 import type { Commit } from "../../../src/storage/store.ts";
 import { Violations } from "./history.ts";

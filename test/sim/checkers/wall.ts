@@ -1,5 +1,5 @@
 import type { Shard } from "../../../src/cluster/placement/shard-map.ts";
-import { fromUtf8 } from "../../../src/core/kernel/bytes.ts";
+import { fromUtf8 } from "../../../src/kernel/bytes.ts";
 import { isAuxRow, recordOfAuxRow } from "../../../src/replica/rows/aux-rows.ts";
 import type { Message } from "../../../src/runtime/transport/channels.ts";
 import type { Commit, RowKey } from "../../../src/storage/store.ts";

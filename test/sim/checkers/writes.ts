@@ -1,6 +1,6 @@
 import type { Cell, DotKey } from "../../../crdt/index.ts";
 import { dotKey, isOfCounter, isTombstone, lastSeq } from "../../../crdt/index.ts";
-import { toHex } from "../../../src/core/kernel/bytes.ts";
+import { toHex } from "../../../src/kernel/bytes.ts";
 import { PROMISED } from "../customer.ts";
 import { TALLY_REASONS } from "../tally.ts";
 import { CARRIED, withCopies } from "./carried.ts";

@@ -1,4 +1,4 @@
-import { present } from "../../../src/core/kernel/assert.ts";
+import { present } from "../../../src/kernel/assert.ts";
 import { type Event, type History, requestsOf } from "./histories.ts";
 import type { Operation, Subject } from "./subjects.ts";
 

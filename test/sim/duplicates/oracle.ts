@@ -1,4 +1,4 @@
-import { present } from "../../../src/core/kernel/assert.ts";
+import { present } from "../../../src/kernel/assert.ts";
 import type { Case } from "./cases.ts";
 import { COUNT, type Operation, START } from "./subjects.ts";
 

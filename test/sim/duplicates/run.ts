@@ -1,5 +1,5 @@
-import { present } from "../../../src/core/kernel/assert.ts";
-import { LEVEL_KNOWN } from "../../../src/core/kernel/features.ts";
+import { present } from "../../../src/kernel/assert.ts";
+import { LEVEL_KNOWN } from "../../../src/kernel/features.ts";
 import type { Config } from "../../../src/runtime/config/types.ts";
 import { inCluster, startOne } from "../../cluster/control-plane/clusters.ts";
 import type { SimCluster, WholeImage } from "../cluster.ts";

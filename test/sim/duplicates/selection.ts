@@ -1,4 +1,4 @@
-import { present } from "../../../src/core/kernel/assert.ts";
+import { present } from "../../../src/kernel/assert.ts";
 import { type Case, hasLoss, NAMES, nameOf, nameOfEvent, nameOfSteps, requestChoices, type Schedule } from "./cases.ts";
 import { type History, PERMUTATIONS } from "./histories.ts";
 import { SUBJECTS } from "./subjects.ts";

@@ -1,4 +1,4 @@
-import { type Rng, seededRng } from "../../../src/core/kernel/rng.ts";
+import { type Rng, seededRng } from "../../../src/kernel/rng.ts";
 import { connect, withRedis } from "../../api/redis/cluster.ts";
 import type { Conversation } from "../../api/redis/resp.ts";
 import { startOne } from "../../cluster/control-plane/clusters.ts";

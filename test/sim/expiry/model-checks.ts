@@ -1,4 +1,4 @@
-import { seededRng } from "../../../src/core/kernel/rng.ts";
+import { seededRng } from "../../../src/kernel/rng.ts";
 import { withRedis } from "../../api/redis/cluster.ts";
 import { sendJson } from "../homes.ts";
 import { pick } from "../workload.ts";

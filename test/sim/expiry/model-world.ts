@@ -1,5 +1,5 @@
-import { present } from "../../../src/core/kernel/assert.ts";
-import type { Rng } from "../../../src/core/kernel/rng.ts";
+import { present } from "../../../src/kernel/assert.ts";
+import type { Rng } from "../../../src/kernel/rng.ts";
 import type { SimCluster } from "../cluster.ts";
 import { sendJson, setHome, settled } from "../homes.ts";
 import { moved } from "../moves.ts";

@@ -1,7 +1,7 @@
 import { afterAll, beforeAll, expect, it, vi } from "vitest";
-import { hasFeature } from "../../../src/core/kernel/features.ts";
 import { decodeCommand, encodeCommand } from "../../../src/core/metadata/codec.ts";
 import { ControlMachine } from "../../../src/core/metadata/state-machine.ts";
+import { hasFeature } from "../../../src/kernel/features.ts";
 import { engineOf } from "../../../src/replica/documents/engines.ts";
 import { connect, withRedis } from "../../api/redis/cluster.ts";
 import type { SimCluster } from "../cluster.ts";

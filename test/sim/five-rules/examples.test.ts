@@ -1,6 +1,6 @@
 import { expect, it } from "vitest";
 import { cutoffOf } from "../../../crdt/index.ts";
-import { seededRng } from "../../../src/core/kernel/rng.ts";
+import { seededRng } from "../../../src/kernel/rng.ts";
 import type { Tuning } from "../../../src/replica/wiring.ts";
 import { backUpNow, withBackups } from "../../cluster/placement/backups-kit.ts";
 import type { SimCluster } from "../cluster.ts";

@@ -1,4 +1,4 @@
-import type { Rng } from "../../../src/core/kernel/rng.ts";
+import type { Rng } from "../../../src/kernel/rng.ts";
 import type { Op } from "./oracle.ts";
 import { KEYS, type Key, NODES, runSteps, type Step } from "./schedule.ts";
 

@@ -1,7 +1,7 @@
 import type { Edit } from "../../../src/client/offline/device.ts";
-import { InputError, present } from "../../../src/core/kernel/assert.ts";
-import { nodeOfActor } from "../../../src/core/kernel/ids.ts";
-import { type Rng, seededRng } from "../../../src/core/kernel/rng.ts";
+import { InputError, present } from "../../../src/kernel/assert.ts";
+import { nodeOfActor } from "../../../src/kernel/ids.ts";
+import { type Rng, seededRng } from "../../../src/kernel/rng.ts";
 import { backUpNow, withBackups } from "../../cluster/placement/backups-kit.ts";
 import type { SimCluster } from "../cluster.ts";
 import { sendJson, setHome } from "../homes.ts";

@@ -10,8 +10,8 @@ import {
   type Op,
   type Row,
 } from "../../../crdt/index.ts";
-import { InputError, present } from "../../../src/core/kernel/assert.ts";
-import { levelWith } from "../../../src/core/kernel/features.ts";
+import { InputError, present } from "../../../src/kernel/assert.ts";
+import { levelWith } from "../../../src/kernel/features.ts";
 import { type ClientWrite, Unavailable } from "../../../src/replica/api.ts";
 import type { StoreImage } from "../../../src/storage/memory/image.ts";
 import { type Member, ReplicaCluster, write } from "../../replica/cluster.ts";

@@ -1,5 +1,5 @@
 import { afterEach, expect, it, vi } from "vitest";
-import { assert } from "../../../src/core/kernel/assert.ts";
+import { assert } from "../../../src/kernel/assert.ts";
 import { Transaction } from "../../../src/replica/write/transaction.ts";
 import { inCluster } from "../../cluster/control-plane/clusters.ts";
 import { clientAt, numbered } from "../../cluster/placement/records-kit.ts";

@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
 import * as Y from "yjs";
-import { present } from "../../../src/core/kernel/assert.ts";
 import { COUNTER_CELLS_MAX } from "../../../src/db/tokens/revision.ts";
+import { present } from "../../../src/kernel/assert.ts";
 import type { Config } from "../../../src/runtime/config/types.ts";
 import { damageRow } from "../../../src/storage/memory/store.ts";
 import { inCluster, startOne } from "../../cluster/control-plane/clusters.ts";

@@ -1,6 +1,6 @@
 import { expect, it } from "vitest";
 import { loadCities } from "../../../src/cli/demo/cities.ts";
-import { type Rng, seededRng } from "../../../src/core/kernel/rng.ts";
+import { type Rng, seededRng } from "../../../src/kernel/rng.ts";
 import { SimCluster } from "../cluster.ts";
 
 // Three regions write to the same places while none knows of the others. What is in conflict afterwards follows from what each

@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 import { conflictsOf } from "../../../src/core/conflicts/conflict.ts";
-import { present } from "../../../src/core/kernel/assert.ts";
+import { present } from "../../../src/kernel/assert.ts";
 import { isReceipt } from "../../../src/replica/idempotency/receipts.ts";
 import type { Config } from "../../../src/runtime/config/types.ts";
 import { damageRow } from "../../../src/storage/memory/store.ts";

@@ -1,5 +1,5 @@
 import { expect, it } from "vitest";
-import { type Rng, seededRng } from "../../../src/core/kernel/rng.ts";
+import { type Rng, seededRng } from "../../../src/kernel/rng.ts";
 import { seedsFor } from "../../seed.ts";
 import { SimCluster } from "../cluster.ts";
 import { allReady, del, Follower, json, ops, put, shownAt } from "./kit.ts";

@@ -1,5 +1,5 @@
 import { expect, it, vi } from "vitest";
-import { present } from "../../../src/core/kernel/assert.ts";
+import { present } from "../../../src/kernel/assert.ts";
 import type { Replica } from "../../../src/replica/replica.ts";
 import { SimCluster } from "../cluster.ts";
 import { founded, heldAt, nodesIn, runningAt, setHome, settled } from "../homes.ts";

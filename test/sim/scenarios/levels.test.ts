@@ -1,6 +1,6 @@
 import { expect, it } from "vitest";
-import { parseNodeId, parseRegion } from "../../../src/core/kernel/ids.ts";
-import { seededRng } from "../../../src/core/kernel/rng.ts";
+import { parseNodeId, parseRegion } from "../../../src/kernel/ids.ts";
+import { seededRng } from "../../../src/kernel/rng.ts";
 import { isMet, levelName, levelOf } from "../../../src/replica/types/write-levels.ts";
 import { seedsFor } from "../../seed.ts";
 import { type DiskObserver, SimCluster } from "../cluster.ts";

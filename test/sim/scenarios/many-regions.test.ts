@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 import type { VersionVector } from "../../../crdt/index.ts";
-import { parseNodeId } from "../../../src/core/kernel/ids.ts";
+import { parseNodeId } from "../../../src/kernel/ids.ts";
 import type { Owner } from "../../../src/replica/types/replica-set.ts";
 import { clientAt } from "../../cluster/placement/records-kit.ts";
 import type { SimCluster } from "../cluster.ts";

@@ -1,9 +1,9 @@
 import { describe, expect, it } from "vitest";
 import { type Entry, encodeEntry, VersionVector } from "../../../crdt/index.ts";
-import { makeActorId, parseNodeId } from "../../../src/core/kernel/ids.ts";
 import { partitionOfKey } from "../../../src/db/local-shard.ts";
 import { feedToken, openFeedToken, shortFeedToken } from "../../../src/db/tokens/feed-token.ts";
 import { MAX_TOKEN_CHARS, Tokens } from "../../../src/db/tokens/tokens.ts";
+import { makeActorId, parseNodeId } from "../../../src/kernel/ids.ts";
 import { sha256 } from "../../../src/runtime/env/real/env.ts";
 import { SimCluster } from "../cluster.ts";
 import { founded } from "../homes.ts";

@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import { hasFeature } from "../../../src/core/kernel/features.ts";
+import { hasFeature } from "../../../src/kernel/features.ts";
 import { SimCluster } from "../cluster.ts";
 import { sendJson } from "../homes.ts";
 import { allReady, del, everywhere, ops, said } from "./kit.ts";

@@ -1,5 +1,5 @@
 import { expect, it, onTestFinished, vi } from "vitest";
-import { present } from "../../../src/core/kernel/assert.ts";
+import { present } from "../../../src/kernel/assert.ts";
 import { Gaps } from "../../../src/replica/sync/gaps.ts";
 import { EMPTY_IMAGE } from "../../../src/storage/memory/image.ts";
 import { SimCluster } from "../cluster.ts";

@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
-import { present } from "../../../src/core/kernel/assert.ts";
-import type { ActorId } from "../../../src/core/kernel/ids.ts";
+import { present } from "../../../src/kernel/assert.ts";
+import type { ActorId } from "../../../src/kernel/ids.ts";
 import { LAYOUT } from "../../../src/replica/replica.ts";
 import { SimCluster } from "../cluster.ts";
 import { foldersAt, founded, sendJson, setHome } from "../homes.ts";

@@ -1,5 +1,5 @@
 import { expect, it } from "vitest";
-import { type Rng, seededRng } from "../../../src/core/kernel/rng.ts";
+import { type Rng, seededRng } from "../../../src/kernel/rng.ts";
 import { inCluster } from "../../cluster/control-plane/clusters.ts";
 import { seedsFor } from "../../seed.ts";
 import type { SimCluster } from "../cluster.ts";

@@ -1,4 +1,4 @@
-import { seededRng } from "../../../src/core/kernel/rng.ts";
+import { seededRng } from "../../../src/kernel/rng.ts";
 import { withBackups } from "../../cluster/placement/backups-kit.ts";
 import type { SimCluster } from "../cluster.ts";
 import { Phone } from "../phone.ts";

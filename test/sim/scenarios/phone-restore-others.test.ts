@@ -1,5 +1,5 @@
 import { expect, it } from "vitest";
-import { seededRng } from "../../../src/core/kernel/rng.ts";
+import { seededRng } from "../../../src/kernel/rng.ts";
 import { backUpNow } from "../../cluster/placement/backups-kit.ts";
 import { Phone } from "../phone.ts";
 import { withRealLayout } from "../real-layout.ts";

@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import { utf8 } from "../../../src/core/kernel/bytes.ts";
+import { utf8 } from "../../../src/kernel/bytes.ts";
 import type { Tuning } from "../../../src/replica/wiring.ts";
 import type { Config } from "../../../src/runtime/config/types.ts";
 import { type LogLine, SimCluster } from "../cluster.ts";

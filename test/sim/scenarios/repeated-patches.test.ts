@@ -1,5 +1,5 @@
 import { expect, it } from "vitest";
-import { FEATURES } from "../../../src/core/kernel/features.ts";
+import { FEATURES } from "../../../src/kernel/features.ts";
 import type { Config } from "../../../src/runtime/config/types.ts";
 import { inCluster, startOne } from "../../cluster/control-plane/clusters.ts";
 import type { SimCluster } from "../cluster.ts";

@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
 import { boundedIn } from "../../../crdt/index.ts";
-import { present } from "../../../src/core/kernel/assert.ts";
-import { hasFeature } from "../../../src/core/kernel/features.ts";
+import { present } from "../../../src/kernel/assert.ts";
+import { hasFeature } from "../../../src/kernel/features.ts";
 import { mergeBucket } from "../../../src/replica/escrow/merge-index.ts";
 import { sumOf } from "../../../src/replica/escrow/share-shortage.ts";
 import { SimCluster } from "../cluster.ts";

@@ -1,6 +1,6 @@
 import { expect, it } from "vitest";
 import { parseDotKey } from "../../../crdt/index.ts";
-import { nodeOfActor } from "../../../src/core/kernel/ids.ts";
+import { nodeOfActor } from "../../../src/kernel/ids.ts";
 import { SimCluster } from "../cluster.ts";
 
 const STARTS = 60;

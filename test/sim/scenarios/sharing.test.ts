@@ -1,5 +1,5 @@
 import { expect, it } from "vitest";
-import { seededRng } from "../../../src/core/kernel/rng.ts";
+import { seededRng } from "../../../src/kernel/rng.ts";
 import { alike, inCluster } from "../../cluster/control-plane/clusters.ts";
 import { withFollower } from "../../cluster/followers/kit.ts";
 import { type Ask, clientAt, holdersOfKey, numbered, OUTSIDE, withHome } from "../../cluster/placement/records-kit.ts";

@@ -1,8 +1,8 @@
 import { expect, it, vi } from "vitest";
 import { EVERYWHERE } from "../../../src/cluster/placement/shard-map.ts";
-import { present } from "../../../src/core/kernel/assert.ts";
 import type { LocalShard } from "../../../src/db/local-shard.ts";
 import { LocalRowFeed } from "../../../src/db/mirror/row-feed.ts";
+import { present } from "../../../src/kernel/assert.ts";
 import type { Replica } from "../../../src/replica/replica.ts";
 import { inCluster } from "../../cluster/control-plane/clusters.ts";
 import type { SimCluster, SimClusterOptions } from "../cluster.ts";

@@ -1,6 +1,6 @@
 import { expect, it } from "vitest";
-import { present } from "../../../src/core/kernel/assert.ts";
-import { seededRng } from "../../../src/core/kernel/rng.ts";
+import { present } from "../../../src/kernel/assert.ts";
+import { seededRng } from "../../../src/kernel/rng.ts";
 import { openMemoryStore } from "../../../src/storage/memory/store.ts";
 import { SimCluster, type SimClusterOptions, THREE_REGIONS } from "../cluster.ts";
 import { SimTables } from "../tables.ts";

@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
 import { type ExplainResponse, showExplanation } from "../../../src/cli/conflicts/conflict-commands.ts";
 import { Output } from "../../../src/cli/output/output.ts";
-import { hasFeature } from "../../../src/core/kernel/features.ts";
+import { hasFeature } from "../../../src/kernel/features.ts";
 import { SimCluster } from "../cluster.ts";
 import { allReady, del, everywhere, get, json, ops, said } from "./kit.ts";
 

@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
-import type { Rng } from "../../../src/core/kernel/rng.ts";
-import { seededRng } from "../../../src/core/kernel/rng.ts";
+import type { Rng } from "../../../src/kernel/rng.ts";
+import { seededRng } from "../../../src/kernel/rng.ts";
 import { seedsFor } from "../../seed.ts";
 import { SimCluster } from "../cluster.ts";
 import type { ClientResponse } from "../http.ts";

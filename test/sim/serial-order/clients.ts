@@ -1,5 +1,5 @@
-import { present } from "../../../src/core/kernel/assert.ts";
-import { seededRng } from "../../../src/core/kernel/rng.ts";
+import { present } from "../../../src/kernel/assert.ts";
+import { seededRng } from "../../../src/kernel/rng.ts";
 import { engineOf } from "../../../src/replica/documents/engines.ts";
 import { connect } from "../../api/redis/cluster.ts";
 import type { Conversation } from "../../api/redis/resp.ts";

@@ -1,4 +1,4 @@
-import type { Rng } from "../../../src/core/kernel/rng.ts";
+import type { Rng } from "../../../src/kernel/rng.ts";
 import { pick } from "../workload.ts";
 import { EXCEPTIONS } from "./exceptions.ts";
 import { OPERATIONS, type Operation, STARTS, type Start } from "./operations.ts";

@@ -1,7 +1,7 @@
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { KEY_COMMANDS } from "../../../src/api/redis/key-commands/table.ts";
 import { PROGRAM_COMMANDS } from "../../../src/api/redis/programs/table.ts";
-import { seededRng } from "../../../src/core/kernel/rng.ts";
+import { seededRng } from "../../../src/kernel/rng.ts";
 import { IS_FULL_RUN, seedsFor } from "../../seed.ts";
 import { pick } from "../workload.ts";
 import { EXCEPTIONS, EXCEPTIONS_MAX } from "./exceptions.ts";

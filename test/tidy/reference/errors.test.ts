@@ -1,9 +1,9 @@
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { errorsOf, INTERNAL_TYPES, SUBJECTS } from "../../../src/api/http/error-catalog/catalog.ts";
-import { InputError } from "../../../src/core/kernel/assert.ts";
 import { REFUSALS } from "../../../src/core/metadata/refusals.ts";
 import { problemOf } from "../../../src/db/problems.ts";
+import { InputError } from "../../../src/kernel/assert.ts";
 import { Unavailable } from "../../../src/replica/api.ts";
 import { ROOT, readTree } from "../tree.ts";
 

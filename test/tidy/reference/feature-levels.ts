@@ -1,7 +1,7 @@
 import { readFileSync } from "node:fs";
-import { FEATURES, LEVEL_KNOWN } from "../../../src/core/kernel/features.ts";
+import { FEATURES, LEVEL_KNOWN } from "../../../src/kernel/features.ts";
 
-const TABLE = "src/core/kernel/features.ts";
+const TABLE = "src/kernel/features.ts";
 
 const INTRO = `# Feature levels
 

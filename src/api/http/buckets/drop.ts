@@ -1,8 +1,8 @@
-import { requireFeature } from "../../../core/kernel/features.ts";
-import { ProblemError } from "../../../core/kernel/problem-error.ts";
 import { dropOf } from "../../../core/metadata/drops.ts";
 import { bucketName } from "../../../core/metadata/schemas.ts";
 import { check } from "../../../db/api.ts";
+import { requireFeature } from "../../../kernel/features.ts";
+import { ProblemError } from "../../../kernel/problem-error.ts";
 import { checkParameters, flagOf, type HttpRequest, parseQuery } from "../../listener/request.ts";
 import { type Api, jsonResponse } from "../handler/api.ts";
 import { checkWrite, commitChange, proposalOf, redirectToLeader, stateOf, timeoutOf } from "../handler/control.ts";

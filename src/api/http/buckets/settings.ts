@@ -1,10 +1,10 @@
 import type { z } from "@hono/zod-openapi";
-import { InputError } from "../../../core/kernel/assert.ts";
-import { requireFeature } from "../../../core/kernel/features.ts";
-import { ProblemError } from "../../../core/kernel/problem-error.ts";
 import { type Bucket, bucketName } from "../../../core/metadata/schemas.ts";
 import type { ControlState } from "../../../core/metadata/state.ts";
 import { check, checkExpirySupported, parseTtlMs, TTL_MS_MAX, type View } from "../../../db/api.ts";
+import { InputError } from "../../../kernel/assert.ts";
+import { requireFeature } from "../../../kernel/features.ts";
+import { ProblemError } from "../../../kernel/problem-error.ts";
 import { formatDuration, formatSize, parseDurationMs, parseSizeBytes } from "../../../runtime/config/units.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";
 import { type Api, baseHeaders, jsonResponse } from "../handler/api.ts";

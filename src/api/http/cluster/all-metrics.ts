@@ -1,4 +1,4 @@
-import { ProblemError } from "../../../core/kernel/problem-error.ts";
+import { ProblemError } from "../../../kernel/problem-error.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";
 import { mergedText } from "../../metrics/merge-expositions.ts";
 import { type Api, baseHeaders } from "../handler/api.ts";

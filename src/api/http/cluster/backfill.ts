@@ -1,10 +1,10 @@
 import { entriesOfLog } from "../../../cluster/backup/archive/contents.ts";
 import { OFFER_RUNS_MAX, restrictedTo } from "../../../cluster/backup/restore/backfill.ts";
-import { InputError } from "../../../core/kernel/assert.ts";
-import { fromUtf8, toBase64 } from "../../../core/kernel/bytes.ts";
-import { parseActorId } from "../../../core/kernel/ids.ts";
-import { ProblemError } from "../../../core/kernel/problem-error.ts";
 import { WEIGHTS } from "../../../db/api.ts";
+import { InputError } from "../../../kernel/assert.ts";
+import { fromUtf8, toBase64 } from "../../../kernel/bytes.ts";
+import { parseActorId } from "../../../kernel/ids.ts";
+import { ProblemError } from "../../../kernel/problem-error.ts";
 import { checkType, readBody } from "../../listener/body.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";
 import { type Api, jsonResponse, noteAct } from "../handler/api.ts";

@@ -1,7 +1,7 @@
 import { isFullBackup, type OwnerThen } from "../../../cluster/backup/archive/manifest.ts";
 import type { BackupRun, ShardsRun } from "../../../cluster/backup/create/runner.ts";
-import { ProblemError } from "../../../core/kernel/problem-error.ts";
 import { check, type View } from "../../../db/api.ts";
+import { ProblemError } from "../../../kernel/problem-error.ts";
 import { formatDuration } from "../../../runtime/config/units.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";
 import { type Api, jsonResponse, noteAct, rfc3339 } from "../handler/api.ts";

@@ -1,8 +1,8 @@
 import { type RaftStatus, suffrageIn } from "../../../cluster/control-plane/api.ts";
-import { ProblemError } from "../../../core/kernel/problem-error.ts";
 import type { Member } from "../../../core/metadata/schemas.ts";
 import { sorted } from "../../../core/metadata/state.ts";
 import type { View } from "../../../db/api.ts";
+import { ProblemError } from "../../../kernel/problem-error.ts";
 import {
   type BackoffState,
   type CatchUpStatus,

@@ -1,4 +1,4 @@
-import { utf8 } from "../../../core/kernel/bytes.ts";
+import { utf8 } from "../../../kernel/bytes.ts";
 import { Signal } from "../../../runtime/async/signal.ts";
 import type { Timer } from "../../../runtime/env/env.ts";
 import type { Api } from "../handler/api.ts";

@@ -1,8 +1,8 @@
-import { ProblemError } from "../../../core/kernel/problem-error.ts";
 import { autopilotSchema } from "../../../core/metadata/schemas.ts";
 import { viewOf } from "../../../core/metadata/view.ts";
 import type { VersionEvent } from "../../../core/metadata/watch-feed.ts";
 import { check, type View } from "../../../db/api.ts";
+import { ProblemError } from "../../../kernel/problem-error.ts";
 import { checkParameters, flagOf, type HttpRequest, integerOf, parseQuery } from "../../listener/request.ts";
 import { type Api, jsonResponse, rfc3339 } from "../handler/api.ts";
 import {

@@ -1,6 +1,6 @@
-import { ProblemError } from "../../../core/kernel/problem-error.ts";
 import { name as nodeName } from "../../../core/metadata/schemas.ts";
 import { check, clientAddressOf, type View } from "../../../db/api.ts";
+import { ProblemError } from "../../../kernel/problem-error.ts";
 import { formatAddress } from "../../../runtime/env/env.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";
 import { type Api, jsonResponse, noteAct } from "../handler/api.ts";

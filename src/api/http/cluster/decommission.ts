@@ -1,8 +1,8 @@
-import { ProblemError } from "../../../core/kernel/problem-error.ts";
 import type { Departure, Obstacle } from "../../../core/metadata/removal-checks.ts";
 import { name as nodeName } from "../../../core/metadata/schemas.ts";
 import { ownersOf } from "../../../core/metadata/state.ts";
 import { check, type View } from "../../../db/api.ts";
+import { ProblemError } from "../../../kernel/problem-error.ts";
 import { checkParameters, flagOf, type HttpRequest, parseQuery } from "../../listener/request.ts";
 import { refuseWriteConditions } from "../../listener/write-conditions.ts";
 import { type Api, jsonResponse, rfc3339 } from "../handler/api.ts";

@@ -1,5 +1,5 @@
-import { ProblemError } from "../../../core/kernel/problem-error.ts";
 import { EventQueue, type Push, type View } from "../../../db/api.ts";
+import { ProblemError } from "../../../kernel/problem-error.ts";
 import type { ConflictChange, ReplicaEvent } from "../../../replica/api.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";
 import type { MemberChange, MemberView } from "../deps.ts";

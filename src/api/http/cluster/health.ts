@@ -1,5 +1,5 @@
-import { InputError } from "../../../core/kernel/assert.ts";
 import type { View } from "../../../db/api.ts";
+import { InputError } from "../../../kernel/assert.ts";
 import { redactedValue, SETTING_NAMES } from "../../../runtime/config/settings.ts";
 import { checksOf, redirectReason, stateOf, withProgress } from "../../health/checks.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";

@@ -1,14 +1,14 @@
 import { OutcomeUnknown } from "../../../cluster/control-plane/api.ts";
 import { upstreamsAmong } from "../../../cluster/followers/member-feed.ts";
-import { InputError } from "../../../core/kernel/assert.ts";
-import { toHex, utf8 } from "../../../core/kernel/bytes.ts";
-import { LEVEL_KNOWN } from "../../../core/kernel/features.ts";
-import { ProblemError } from "../../../core/kernel/problem-error.ts";
 import { redeemed } from "../../../core/metadata/member-commands.ts";
 import { Refusal } from "../../../core/metadata/refusals.ts";
 import { addressesSchema, type NewMember } from "../../../core/metadata/schemas.ts";
 import type { ControlState } from "../../../core/metadata/state.ts";
 import { check, clientAddressOf, urlOf } from "../../../db/api.ts";
+import { InputError } from "../../../kernel/assert.ts";
+import { toHex, utf8 } from "../../../kernel/bytes.ts";
+import { LEVEL_KNOWN } from "../../../kernel/features.ts";
+import { ProblemError } from "../../../kernel/problem-error.ts";
 import type { HttpRequest } from "../../listener/request.ts";
 import { type Api, baseHeaders, jsonResponse } from "../handler/api.ts";
 import {

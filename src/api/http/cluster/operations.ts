@@ -1,6 +1,6 @@
-import { InputError, present } from "../../../core/kernel/assert.ts";
-import { ProblemError } from "../../../core/kernel/problem-error.ts";
 import { check, type View, vectorView } from "../../../db/api.ts";
+import { InputError, present } from "../../../kernel/assert.ts";
+import { ProblemError } from "../../../kernel/problem-error.ts";
 import type { PartitionStatus, RepairProgress, ReplicaStatus } from "../../../replica/api.ts";
 import { replicasOf } from "../../health/shards.ts";
 import { checkType, readJson } from "../../listener/body.ts";

@@ -1,7 +1,7 @@
-import { InputError } from "../../../core/kernel/assert.ts";
-import { ProblemError } from "../../../core/kernel/problem-error.ts";
 import type { AgreedContent } from "../../../core/metadata/texts.ts";
 import { parseJson } from "../../../db/api.ts";
+import { InputError } from "../../../kernel/assert.ts";
+import { ProblemError } from "../../../kernel/problem-error.ts";
 
 /** Checks that a configuration text is well-formed JSON or YAML. Rejects with a ProblemError that has the line and column, both from 1. */
 export async function checkSyntax({ format, text }: AgreedContent): Promise<void> {

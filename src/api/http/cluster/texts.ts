@@ -1,5 +1,3 @@
-import { fromUtf8, utf8 } from "../../../core/kernel/bytes.ts";
-import { ProblemError } from "../../../core/kernel/problem-error.ts";
 import { sorted } from "../../../core/metadata/state.ts";
 import {
   type AgreedContent,
@@ -10,6 +8,8 @@ import {
   textSchema,
 } from "../../../core/metadata/texts.ts";
 import { check, type View } from "../../../db/api.ts";
+import { fromUtf8, utf8 } from "../../../kernel/bytes.ts";
+import { ProblemError } from "../../../kernel/problem-error.ts";
 import { checkType, readUtf8 } from "../../listener/body.ts";
 import { checkParameters, flagOf, type HttpRequest, integerOf, parseQuery } from "../../listener/request.ts";
 import { type Api, baseHeaders, jsonResponse, rfc3339 } from "../handler/api.ts";

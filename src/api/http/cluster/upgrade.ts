@@ -1,6 +1,6 @@
-import { ProblemError } from "../../../core/kernel/problem-error.ts";
 import { behind, type ControlState, levelsOf, sorted } from "../../../core/metadata/state.ts";
 import { check } from "../../../db/api.ts";
+import { ProblemError } from "../../../kernel/problem-error.ts";
 import { checkParameters, flagOf, type HttpRequest, parseQuery } from "../../listener/request.ts";
 import { type Api, jsonResponse } from "../handler/api.ts";
 import {

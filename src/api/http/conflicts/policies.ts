@@ -1,5 +1,3 @@
-import { InputError } from "../../../core/kernel/assert.ts";
-import { ProblemError } from "../../../core/kernel/problem-error.ts";
 import {
   type Policy,
   type PolicyPlace,
@@ -9,6 +7,8 @@ import {
 } from "../../../core/metadata/schemas.ts";
 import { type ControlState, placeOfPolicy, sorted } from "../../../core/metadata/state.ts";
 import { check, levelToKeep, type View } from "../../../db/api.ts";
+import { InputError } from "../../../kernel/assert.ts";
+import { ProblemError } from "../../../kernel/problem-error.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";
 import { type Api, baseHeaders, jsonResponse, rfc3339 } from "../handler/api.ts";
 import { commitChange, readSmallJson, redirectToLeader, stateOf, versionTag } from "../handler/control.ts";

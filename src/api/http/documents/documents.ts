@@ -1,6 +1,6 @@
-import { fromUtf8 } from "../../../core/kernel/bytes.ts";
-import { parseTimeMs, withPlusSign } from "../../../core/kernel/parse-time.ts";
 import { check, JSON_TYPE, toJson } from "../../../db/api.ts";
+import { fromUtf8 } from "../../../kernel/bytes.ts";
+import { parseTimeMs, withPlusSign } from "../../../kernel/parse-time.ts";
 import type { BufferedResponse } from "../../../runtime/env/env.ts";
 import type { RowKey } from "../../../storage/store.ts";
 import { type BodyLimit, checkType, readBody, readJson, readUtf8 } from "../../listener/body.ts";

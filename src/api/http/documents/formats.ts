@@ -1,7 +1,7 @@
 import { ENGINES } from "../../../../crdt/index.ts";
-import { InputError } from "../../../core/kernel/assert.ts";
-import { ProblemError } from "../../../core/kernel/problem-error.ts";
 import { type EngineName, type Form, fromBase64, JSON_TYPE, type Selection } from "../../../db/api.ts";
+import { InputError } from "../../../kernel/assert.ts";
+import { ProblemError } from "../../../kernel/problem-error.ts";
 import type { HttpRequest, Query } from "../../listener/request.ts";
 
 // Content negotiation for documents: JSON, the text of a field, or an update in the format of Yjs or Automerge.

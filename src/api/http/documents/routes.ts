@@ -1,6 +1,6 @@
 import { z } from "@hono/zod-openapi";
-import { ProblemError } from "../../../core/kernel/problem-error.ts";
 import { mustBeReadable } from "../../../db/api.ts";
+import { ProblemError } from "../../../kernel/problem-error.ts";
 import type { RowKey } from "../../../storage/store.ts";
 import { checkParameters, type HttpRequest, type Query } from "../../listener/request.ts";
 import { type Api, baseHeaders, toResponse } from "../handler/api.ts";

@@ -1,6 +1,6 @@
-import { InputError } from "../../../core/kernel/assert.ts";
-import { ProblemError } from "../../../core/kernel/problem-error.ts";
 import { BYTES_TYPE, type FileManifest } from "../../../db/api.ts";
+import { InputError } from "../../../kernel/assert.ts";
+import { ProblemError } from "../../../kernel/problem-error.ts";
 import { isNotModified, notModified } from "../../listener/read-conditions.ts";
 import type { HttpRequest } from "../../listener/request.ts";
 import { addSandbox } from "../../listener/sandbox.ts";

@@ -1,5 +1,5 @@
-import { InputError } from "../../../core/kernel/assert.ts";
 import { BYTES_TYPE, checkUpload, FILE_BYTES_MAX, fileTooLarge, PART_BYTES, type Upload } from "../../../db/api.ts";
+import { InputError } from "../../../kernel/assert.ts";
 import { arrived, readBody } from "../../listener/body.ts";
 import { checkParameters, type HttpRequest, integerOf, type Query } from "../../listener/request.ts";
 import { type Api, baseHeaders, jsonResponse, toResponse } from "../handler/api.ts";

@@ -1,4 +1,4 @@
-import { fromUtf8 } from "../../../core/kernel/bytes.ts";
+import { fromUtf8 } from "../../../kernel/bytes.ts";
 import type { BufferedResponse } from "../../../runtime/env/env.ts";
 import { type AnyResponse, bufferResponse, callWith, type RoutedRequest } from "./tunnel.ts";
 

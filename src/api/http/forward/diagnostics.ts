@@ -1,7 +1,7 @@
 import { type Shard, shardNamed } from "../../../cluster/placement/shard-map.ts";
-import { fromUtf8 } from "../../../core/kernel/bytes.ts";
-import { ProblemError } from "../../../core/kernel/problem-error.ts";
 import { JSON_TYPE, type RouteOptions, toJson, type View } from "../../../db/api.ts";
+import { fromUtf8 } from "../../../kernel/bytes.ts";
+import { ProblemError } from "../../../kernel/problem-error.ts";
 import { Unavailable } from "../../../replica/api.ts";
 import { reportsAt, shardHealthAt } from "../../health/shards.ts";
 import { type HttpRequest, parseQuery } from "../../listener/request.ts";

@@ -1,9 +1,9 @@
 import { RECORD_HEADER } from "../../../cluster/backup/restore/objects.ts";
 import { EVERYWHERE, holdersOf, type Shard, shardNumbered, shardsOf } from "../../../cluster/placement/shard-map.ts";
-import { fromUtf8 } from "../../../core/kernel/bytes.ts";
 import { homeOf } from "../../../core/metadata/homes.ts";
 import type { ControlState } from "../../../core/metadata/state.ts";
 import { LivesElsewhere, onLeaving, type RouteOptions, retryIfMoved, shardOfConflict } from "../../../db/api.ts";
+import { fromUtf8 } from "../../../kernel/bytes.ts";
 import { Unavailable } from "../../../replica/api.ts";
 import { mapConcurrently } from "../../../runtime/async/map-concurrently.ts";
 import { flagOf, parseQuery, percentDecode } from "../../listener/request.ts";

@@ -1,8 +1,8 @@
 import type { Placement } from "../../../cluster/placement/placement.ts";
 import { EVERYWHERE, type Shard } from "../../../cluster/placement/shard-map.ts";
 import type { HeldShard } from "../../../cluster/placement/shards/held-shard.ts";
-import { InputError } from "../../../core/kernel/assert.ts";
 import type { Delivery, RouteOptions, Router } from "../../../db/api.ts";
+import { InputError } from "../../../kernel/assert.ts";
 import type { Channel, Message } from "../../../runtime/transport/channels.ts";
 import { checkEncoding, hasContent } from "../../listener/body.ts";
 import type { HttpRequest } from "../../listener/request.ts";

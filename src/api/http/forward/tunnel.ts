@@ -1,4 +1,3 @@
-import { EMPTY_BYTES, utf8 } from "../../../core/kernel/bytes.ts";
 import {
   type OnEnd,
   problemIn,
@@ -11,6 +10,7 @@ import {
   WITHOUT_BODY,
   withSender,
 } from "../../../db/api.ts";
+import { EMPTY_BYTES, utf8 } from "../../../kernel/bytes.ts";
 import type { BufferedResponse, HeaderView } from "../../../runtime/env/env.ts";
 import type { Channel, Message } from "../../../runtime/transport/channels.ts";
 import { parseBody } from "../../../runtime/transport/frames.ts";

@@ -1,8 +1,8 @@
 import type { CommandRequest } from "../../../cluster/control-plane/api.ts";
-import { InputError } from "../../../core/kernel/assert.ts";
-import { hasFeature } from "../../../core/kernel/features.ts";
-import { ProblemError } from "../../../core/kernel/problem-error.ts";
 import { clientAddressOf, parseJson, parseTags, stateOf, urlOf, whyTooWeak } from "../../../db/api.ts";
+import { InputError } from "../../../kernel/assert.ts";
+import { hasFeature } from "../../../kernel/features.ts";
+import { ProblemError } from "../../../kernel/problem-error.ts";
 import { checkType, mediaType, readBody, readJsonBytes } from "../../listener/body.ts";
 import { checkParameters, type HttpRequest, integerOf, parseQuery } from "../../listener/request.ts";
 import { reasonOf } from "../request/context.ts";

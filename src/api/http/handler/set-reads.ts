@@ -1,5 +1,5 @@
-import { ProblemError } from "../../../core/kernel/problem-error.ts";
 import { type Context, isCounting, LEVEL_MS, usualLevel } from "../../../db/api.ts";
+import { ProblemError } from "../../../kernel/problem-error.ts";
 import { within } from "../../../runtime/async/timeout.ts";
 import type { Sets } from "../../../security/auth/memberships.ts";
 import { lookupsOf } from "../../../security/auth/set-lookups.ts";

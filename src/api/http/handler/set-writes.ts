@@ -1,6 +1,6 @@
-import { present } from "../../../core/kernel/assert.ts";
-import { ProblemError } from "../../../core/kernel/problem-error.ts";
 import { LEVEL_MS, PROBLEM_TYPE, problemOf, type SetBarrier } from "../../../db/api.ts";
+import { present } from "../../../kernel/assert.ts";
+import { ProblemError } from "../../../kernel/problem-error.ts";
 import { levelName } from "../../../replica/api.ts";
 import type { BufferedResponse } from "../../../runtime/env/env.ts";
 import type { Memberships } from "../../../security/auth/memberships.ts";

@@ -1,4 +1,4 @@
-import { InputError } from "../../../core/kernel/assert.ts";
+import { InputError } from "../../../kernel/assert.ts";
 import { type BodyLimit, readBody } from "../../listener/body.ts";
 import type { HttpRequest } from "../../listener/request.ts";
 

@@ -1,6 +1,6 @@
-import { hasFeature } from "../../../core/kernel/features.ts";
-import { ProblemError } from "../../../core/kernel/problem-error.ts";
 import { GATEWAY_BUCKETS, type Gateway } from "../../../core/metadata/gateway-buckets.ts";
+import { hasFeature } from "../../../kernel/features.ts";
+import { ProblemError } from "../../../kernel/problem-error.ts";
 import { BUCKET_KEY } from "../../../storage/blobs/manifest.ts";
 import type { Api } from "../handler/api.ts";
 

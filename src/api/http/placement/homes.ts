@@ -1,10 +1,10 @@
 import { type ShardHealth, shardHealthOf } from "../../../cluster/placement/load/shard-health.ts";
-import { ProblemError } from "../../../core/kernel/problem-error.ts";
 import { nameOfHome, namesOfHomes } from "../../../core/metadata/generations.ts";
 import { type Home, homeName, homeOf } from "../../../core/metadata/homes.ts";
 import { generationsOf, homeNamed, reshardingOf } from "../../../core/metadata/resharding.ts";
 import { type ControlState, sorted } from "../../../core/metadata/state.ts";
 import { check, type View } from "../../../db/api.ts";
+import { ProblemError } from "../../../kernel/problem-error.ts";
 import { adviceAt, reportsAt } from "../../health/shards.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";
 import { type Api, jsonResponse } from "../handler/api.ts";

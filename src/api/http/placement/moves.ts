@@ -1,7 +1,5 @@
 import { z } from "@hono/zod-openapi";
 import { regionChangesOfMove } from "../../../cluster/placement/balancer/residency.ts";
-import { requireFeature } from "../../../core/kernel/features.ts";
-import { ProblemError } from "../../../core/kernel/problem-error.ts";
 import { GATEWAY_BUCKETS, gatewayBucketsOutside } from "../../../core/metadata/gateway-buckets.ts";
 import { isWithinHome, nameOfHome } from "../../../core/metadata/generations.ts";
 import { EVERYWHERE_NAME, type Home, homeOf, isInside } from "../../../core/metadata/homes.ts";
@@ -10,6 +8,8 @@ import { homeNamed } from "../../../core/metadata/resharding.ts";
 import { bucketName, name } from "../../../core/metadata/schemas.ts";
 import { type ControlState, sorted } from "../../../core/metadata/state.ts";
 import { check, ownSettingsOf, type View } from "../../../db/api.ts";
+import { requireFeature } from "../../../kernel/features.ts";
+import { ProblemError } from "../../../kernel/problem-error.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";
 import { type Api, jsonResponse, rfc3339 } from "../handler/api.ts";
 import {

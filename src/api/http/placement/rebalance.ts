@@ -5,12 +5,12 @@ import type { Transfer } from "../../../cluster/placement/balancer/planned-layou
 import { requestedIn } from "../../../cluster/placement/balancer/planner.ts";
 import { progressOf } from "../../../cluster/placement/balancer/progress.ts";
 import { stepsOf } from "../../../cluster/placement/balancer/schedule.ts";
-import { requireFeature } from "../../../core/kernel/features.ts";
-import { ProblemError } from "../../../core/kernel/problem-error.ts";
 import type { Order } from "../../../core/metadata/rebalancing.ts";
 import { REFUSALS, Refusal } from "../../../core/metadata/refusals.ts";
 import { name } from "../../../core/metadata/schemas.ts";
 import { check } from "../../../db/api.ts";
+import { requireFeature } from "../../../kernel/features.ts";
+import { ProblemError } from "../../../kernel/problem-error.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";
 import { forecastTransfers, type RebalanceForecast, transferView } from "../cluster/transfers.ts";
 import { type Api, jsonResponse } from "../handler/api.ts";

@@ -1,7 +1,5 @@
 import { initialPlacement } from "../../../cluster/placement/balancer/initial-placement.ts";
 import { reshardingWarnings, whyNoRoom } from "../../../cluster/placement/resharding/preflight.ts";
-import { requireFeature } from "../../../core/kernel/features.ts";
-import { ProblemError } from "../../../core/kernel/problem-error.ts";
 import { nameOfHome } from "../../../core/metadata/generations.ts";
 import { type Home, type HomeSettings, homeOf } from "../../../core/metadata/homes.ts";
 import { PINS_MAX } from "../../../core/metadata/moves.ts";
@@ -9,6 +7,8 @@ import { tooManyBuckets } from "../../../core/metadata/reshard-commands.ts";
 import { bucketsPinnedTo, reshardingOf } from "../../../core/metadata/resharding.ts";
 import type { ControlState } from "../../../core/metadata/state.ts";
 import type { View } from "../../../db/api.ts";
+import { requireFeature } from "../../../kernel/features.ts";
+import { ProblemError } from "../../../kernel/problem-error.ts";
 import { Unavailable } from "../../../replica/api.ts";
 import type { HttpRequest } from "../../listener/request.ts";
 import { type Api, rfc3339 } from "../handler/api.ts";

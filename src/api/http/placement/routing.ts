@@ -1,7 +1,7 @@
 import { z } from "@hono/zod-openapi";
-import { requireFeature } from "../../../core/kernel/features.ts";
 import { READS_BY } from "../../../core/metadata/homes.ts";
 import { check } from "../../../db/api.ts";
+import { requireFeature } from "../../../kernel/features.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";
 import { type Api, jsonResponse } from "../handler/api.ts";
 import { checkWrite, commitChange, readSmallJson, redirectToLeader, stateOf } from "../handler/control.ts";

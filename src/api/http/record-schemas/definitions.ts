@@ -1,10 +1,10 @@
-import { InputError } from "../../../core/kernel/assert.ts";
-import { requireFeature } from "../../../core/kernel/features.ts";
-import { ProblemError } from "../../../core/kernel/problem-error.ts";
 import { presentSchema, type SchemaVersion } from "../../../core/metadata/record-schemas.ts";
 import type { PolicyPlace } from "../../../core/metadata/schemas.ts";
 import { placeOfPolicy, sorted } from "../../../core/metadata/state.ts";
 import { RawJson, schemasOf, type View } from "../../../db/api.ts";
+import { InputError } from "../../../kernel/assert.ts";
+import { requireFeature } from "../../../kernel/features.ts";
+import { ProblemError } from "../../../kernel/problem-error.ts";
 import { checkParameters, type HttpRequest, integerOf, parseQuery } from "../../listener/request.ts";
 import { placeOf } from "../conflicts/policies.ts";
 import { type Api, baseHeaders, jsonResponse, rfc3339 } from "../handler/api.ts";

@@ -1,6 +1,6 @@
-import { InputError } from "../../../core/kernel/assert.ts";
 import { mustNotBeOfGateway } from "../../../core/metadata/record-schema-commands.ts";
 import { checkBucket, type InvalidRequest } from "../../../db/api.ts";
+import { InputError } from "../../../kernel/assert.ts";
 import { checkParameters, flagOf, type HttpRequest, integerOf, parseQuery } from "../../listener/request.ts";
 import { type Api, jsonResponse } from "../handler/api.ts";
 import { stateOf } from "../handler/control.ts";

@@ -1,9 +1,9 @@
-import { InputError } from "../../../core/kernel/assert.ts";
-import { fromUtf8, utf8 } from "../../../core/kernel/bytes.ts";
-import { requireFeature } from "../../../core/kernel/features.ts";
 import { SCHEMA_BYTES_MAX } from "../../../core/metadata/record-schemas.ts";
 import type { ControlState } from "../../../core/metadata/state.ts";
 import { newerFeatureIn, parseExact, textAt, vetSchema } from "../../../db/api.ts";
+import { InputError } from "../../../kernel/assert.ts";
+import { fromUtf8, utf8 } from "../../../kernel/bytes.ts";
+import { requireFeature } from "../../../kernel/features.ts";
 import { checkType, readJsonBytes } from "../../listener/body.ts";
 import type { HttpRequest } from "../../listener/request.ts";
 

@@ -1,4 +1,3 @@
-import { InputError, present } from "../../../core/kernel/assert.ts";
 import {
   type Batch,
   check,
@@ -12,6 +11,7 @@ import {
   type View,
   weighBatch,
 } from "../../../db/api.ts";
+import { InputError, present } from "../../../kernel/assert.ts";
 import { checkType, readJson } from "../../listener/body.ts";
 import { checkParameters, flagOf, type HttpRequest, parseQuery } from "../../listener/request.ts";
 import { type Api, addSessionState, baseHeaders, type HeaderMap } from "../handler/api.ts";

@@ -1,6 +1,6 @@
-import { InputError } from "../../../core/kernel/assert.ts";
-import { utf8 } from "../../../core/kernel/bytes.ts";
 import { EVENTS, idsHeaders, LINES, type Texts, type WatchRequest } from "../../../db/api.ts";
+import { InputError } from "../../../kernel/assert.ts";
+import { utf8 } from "../../../kernel/bytes.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";
 import { type Api, baseHeaders } from "../handler/api.ts";
 import { eventStream } from "../handler/sse.ts";

@@ -1,5 +1,5 @@
-import { InputError } from "../../../core/kernel/assert.ts";
 import { type Deletion, type DeletionScope, JSON_TYPE, rfc3339, toJson, type View } from "../../../db/api.ts";
+import { InputError } from "../../../kernel/assert.ts";
 import type { BufferedResponse } from "../../../runtime/env/env.ts";
 import { checkParameters, flagOf, type HttpRequest, type Query } from "../../listener/request.ts";
 import { type Api, baseHeaders } from "../handler/api.ts";

@@ -1,6 +1,3 @@
-import { InputError, present } from "../../../core/kernel/assert.ts";
-import { SIBLINGS_TYPE } from "../../../core/kernel/content-types.ts";
-import { ProblemError } from "../../../core/kernel/problem-error.ts";
 import {
   etag,
   type Found,
@@ -18,6 +15,9 @@ import {
   type View,
   type ViewName,
 } from "../../../db/api.ts";
+import { InputError, present } from "../../../kernel/assert.ts";
+import { SIBLINGS_TYPE } from "../../../kernel/content-types.ts";
+import { ProblemError } from "../../../kernel/problem-error.ts";
 import type { BufferedResponse } from "../../../runtime/env/env.ts";
 import type { RowKey } from "../../../storage/store.ts";
 import { checkParameters, flagOf, type HttpRequest, integerOf, type Query } from "../../listener/request.ts";

@@ -1,5 +1,3 @@
-import { InputError } from "../../../core/kernel/assert.ts";
-import { ProblemError } from "../../../core/kernel/problem-error.ts";
 import {
   BYTES_TYPE,
   check,
@@ -10,6 +8,8 @@ import {
   weighOps,
   weighPatch,
 } from "../../../db/api.ts";
+import { InputError } from "../../../kernel/assert.ts";
+import { ProblemError } from "../../../kernel/problem-error.ts";
 import type { BufferedResponse } from "../../../runtime/env/env.ts";
 import type { RowKey } from "../../../storage/store.ts";
 import { bufferedBody, checkType, readBody, readJson } from "../../listener/body.ts";

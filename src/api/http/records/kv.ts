@@ -1,5 +1,5 @@
-import { ProblemError } from "../../../core/kernel/problem-error.ts";
 import { checkKey, isReadable, partitionOfKey } from "../../../db/api.ts";
+import { ProblemError } from "../../../kernel/problem-error.ts";
 import type { BufferedResponse } from "../../../runtime/env/env.ts";
 import type { Principal, Verb } from "../../../security/auth/principal.ts";
 import type { HttpRequest } from "../../listener/request.ts";

@@ -1,5 +1,5 @@
-import { InputError } from "../../../core/kernel/assert.ts";
 import { JSON_TYPE, toJson } from "../../../db/api.ts";
+import { InputError } from "../../../kernel/assert.ts";
 import type { BufferedResponse } from "../../../runtime/env/env.ts";
 import { checkParameters, flagOf, type HttpRequest, integerOf, type Query } from "../../listener/request.ts";
 import { type Api, addLate, baseHeaders, type HeaderMap, sendSession } from "../handler/api.ts";

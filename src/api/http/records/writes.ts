@@ -1,5 +1,3 @@
-import { InputError } from "../../../core/kernel/assert.ts";
-import type { ProblemError } from "../../../core/kernel/problem-error.ts";
 import {
   type Ack,
   ackOf,
@@ -9,6 +7,8 @@ import {
   type Write,
   type Written,
 } from "../../../db/api.ts";
+import { InputError } from "../../../kernel/assert.ts";
+import type { ProblemError } from "../../../kernel/problem-error.ts";
 import type { BufferedResponse } from "../../../runtime/env/env.ts";
 import type { RowKey } from "../../../storage/store.ts";
 import { checkParameters, type HttpRequest, parseQuery, type Query } from "../../listener/request.ts";

@@ -1,7 +1,7 @@
-import { InputError } from "../../../core/kernel/assert.ts";
-import { fromUtf8 } from "../../../core/kernel/bytes.ts";
-import { isPreferred, type Preference, retryAgeMsIn } from "../../../core/kernel/prefer-header.ts";
 import { boundFrom, type Context, checkReason, TIMEOUT_MS_MAX } from "../../../db/api.ts";
+import { InputError } from "../../../kernel/assert.ts";
+import { fromUtf8 } from "../../../kernel/bytes.ts";
+import { isPreferred, type Preference, retryAgeMsIn } from "../../../kernel/prefer-header.ts";
 import { type HttpRequest, integerOf, type Query } from "../../listener/request.ts";
 
 /** The parameters of a read with a bound on its staleness. */

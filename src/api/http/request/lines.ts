@@ -1,6 +1,6 @@
-import { concatBytes, EMPTY_BYTES } from "../../../core/kernel/bytes.ts";
-import { TextTranscoder, withoutBom } from "../../../core/kernel/text-encoding.ts";
 import type { Line } from "../../../db/api.ts";
+import { concatBytes, EMPTY_BYTES } from "../../../kernel/bytes.ts";
+import { TextTranscoder, withoutBom } from "../../../kernel/text-encoding.ts";
 import { arrived } from "../../listener/body.ts";
 
 export type { Line };

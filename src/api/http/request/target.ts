@@ -1,6 +1,6 @@
-import { InputError } from "../../../core/kernel/assert.ts";
-import { fromBase64Url, fromUtf8 } from "../../../core/kernel/bytes.ts";
 import { checkBucket, checkKey } from "../../../db/api.ts";
+import { InputError } from "../../../kernel/assert.ts";
+import { fromBase64Url, fromUtf8 } from "../../../kernel/bytes.ts";
 import type { RowKey } from "../../../storage/store.ts";
 import { type HttpRequest, parseQuery, percentDecode, type Query } from "../../listener/request.ts";
 

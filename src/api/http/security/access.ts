@@ -1,9 +1,9 @@
-import { InputError } from "../../../core/kernel/assert.ts";
-import { toBase64Url, toHex, utf8 } from "../../../core/kernel/bytes.ts";
-import { ProblemError } from "../../../core/kernel/problem-error.ts";
 import { type ApiToken, tokenId } from "../../../core/metadata/schemas.ts";
 import { sorted } from "../../../core/metadata/state.ts";
 import { check, type View } from "../../../db/api.ts";
+import { InputError } from "../../../kernel/assert.ts";
+import { toBase64Url, toHex, utf8 } from "../../../kernel/bytes.ts";
+import { ProblemError } from "../../../kernel/problem-error.ts";
 import { textOfCertificate } from "../../../security/auth/access.ts";
 import { BUILT_IN } from "../../../security/auth/built-in-roles.ts";
 import { s3SecretOf } from "../../../security/auth/s3-secret.ts";

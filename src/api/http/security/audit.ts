@@ -1,5 +1,5 @@
-import { utf8 } from "../../../core/kernel/bytes.ts";
-import { parseTimeMs, withPlusSign } from "../../../core/kernel/parse-time.ts";
+import { utf8 } from "../../../kernel/bytes.ts";
+import { parseTimeMs, withPlusSign } from "../../../kernel/parse-time.ts";
 import { type ReadLine, readLine } from "../../../security/audit/line.ts";
 import { checkParameters, type HttpRequest, integerOf, parseQuery, type Query } from "../../listener/request.ts";
 import { type Api, baseHeaders } from "../handler/api.ts";

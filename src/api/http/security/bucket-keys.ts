@@ -1,12 +1,12 @@
 import { defaultKeyOf, nodesNeedingKey, nodesWithKey } from "../../../cluster/placement/shards/bucket-keys.ts";
-import { present } from "../../../core/kernel/assert.ts";
-import { requireFeature } from "../../../core/kernel/features.ts";
-import { ProblemError } from "../../../core/kernel/problem-error.ts";
 import { DEFAULT_KEY, hasDerivedKey, plainBucketsOf, whyTooMany } from "../../../core/metadata/default-key.ts";
 import { hasPlace } from "../../../core/metadata/dropped-keys.ts";
 import { bucketName } from "../../../core/metadata/schemas.ts";
 import type { ControlState } from "../../../core/metadata/state.ts";
 import { check, namesOfBuckets } from "../../../db/api.ts";
+import { present } from "../../../kernel/assert.ts";
+import { requireFeature } from "../../../kernel/features.ts";
+import { ProblemError } from "../../../kernel/problem-error.ts";
 import type { KeyStateOf } from "../../../replica/encryption/bucket-keys.ts";
 import { sleep } from "../../../runtime/async/sleep.ts";
 import { checkParameters, flagOf, type HttpRequest, parseQuery } from "../../listener/request.ts";

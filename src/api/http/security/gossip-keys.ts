@@ -1,8 +1,8 @@
-import { parseAesKey } from "../../../core/kernel/aead.ts";
-import { InputError } from "../../../core/kernel/assert.ts";
-import { fromBase64, toHex } from "../../../core/kernel/bytes.ts";
-import { ProblemError } from "../../../core/kernel/problem-error.ts";
 import { check, type View } from "../../../db/api.ts";
+import { parseAesKey } from "../../../kernel/aead.ts";
+import { InputError } from "../../../kernel/assert.ts";
+import { fromBase64, toHex } from "../../../kernel/bytes.ts";
+import { ProblemError } from "../../../kernel/problem-error.ts";
 import { Unavailable } from "../../../replica/api.ts";
 import { checkType, readJson } from "../../listener/body.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";

@@ -1,6 +1,6 @@
 import type { BootstrapRequest, BootstrapResponse } from "../../../cluster/bootstrap/messages.ts";
 import { OutcomeUnknown } from "../../../cluster/control-plane/api.ts";
-import { InputError } from "../../../core/kernel/assert.ts";
+import { InputError } from "../../../kernel/assert.ts";
 import { isOpenToAll } from "../../../runtime/config/config.ts";
 import { Principal } from "../../../security/auth/principal.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";

@@ -1,11 +1,11 @@
 import { z } from "@hono/zod-openapi";
-import { InputError } from "../../../core/kernel/assert.ts";
-import { hasFeature } from "../../../core/kernel/features.ts";
-import { ProblemError } from "../../../core/kernel/problem-error.ts";
 import { agreedIssuerSchema, type Issuer, issuerSchema, SKEW_MS_USUAL } from "../../../core/metadata/issuers.ts";
 import { count, name } from "../../../core/metadata/schemas.ts";
 import { sorted } from "../../../core/metadata/state.ts";
 import { check, type View } from "../../../db/api.ts";
+import { InputError } from "../../../kernel/assert.ts";
+import { hasFeature } from "../../../kernel/features.ts";
+import { ProblemError } from "../../../kernel/problem-error.ts";
 import { type IssuerChange, whyIssuerChangeIsRefused } from "../../../security/auth/issuer-changes.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";
 import { type Api, baseHeaders, jsonResponse, rfc3339 } from "../handler/api.ts";

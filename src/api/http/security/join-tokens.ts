@@ -1,7 +1,7 @@
-import { toBase64Url, toHex, utf8 } from "../../../core/kernel/bytes.ts";
 import { type JoinToken, tokenId } from "../../../core/metadata/schemas.ts";
 import { sorted } from "../../../core/metadata/state.ts";
 import { check, isSecure, type View } from "../../../db/api.ts";
+import { toBase64Url, toHex, utf8 } from "../../../kernel/bytes.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";
 import { type Api, baseHeaders, jsonResponse, rfc3339 } from "../handler/api.ts";
 import { checkWrite, commitChange, readSmallJson, redirectToLeader, stateOf } from "../handler/control.ts";

@@ -1,6 +1,4 @@
 import { z } from "@hono/zod-openapi";
-import { hasFeature } from "../../../core/kernel/features.ts";
-import { ProblemError } from "../../../core/kernel/problem-error.ts";
 import { versionOfRole } from "../../../core/metadata/access-commands.ts";
 import { apply } from "../../../core/metadata/apply.ts";
 import { exactRightRefusal } from "../../../core/metadata/bucket-rights.ts";
@@ -10,6 +8,8 @@ import { REFUSALS } from "../../../core/metadata/refusals.ts";
 import { type AccessRole, accessRoleSchema, name } from "../../../core/metadata/schemas.ts";
 import { sorted } from "../../../core/metadata/state.ts";
 import { check, type View } from "../../../db/api.ts";
+import { hasFeature } from "../../../kernel/features.ts";
+import { ProblemError } from "../../../kernel/problem-error.ts";
 import { BUILT_IN } from "../../../security/auth/built-in-roles.ts";
 import { type FilledGrant, grantText } from "../../../security/auth/key-rules.ts";
 import { checkParameters, flagOf, type HttpRequest, parseQuery } from "../../listener/request.ts";

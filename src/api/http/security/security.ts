@@ -1,5 +1,3 @@
-import { hasFeature, levelWith } from "../../../core/kernel/features.ts";
-import { ProblemError } from "../../../core/kernel/problem-error.ts";
 import {
   behindSecurity,
   withAuthority,
@@ -10,6 +8,8 @@ import {
 import type { AgreedSecurity, Security } from "../../../core/metadata/schemas.ts";
 import { sorted } from "../../../core/metadata/state.ts";
 import { check, type View } from "../../../db/api.ts";
+import { hasFeature, levelWith } from "../../../kernel/features.ts";
+import { ProblemError } from "../../../kernel/problem-error.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";
 import { issuerFor } from "../cluster/join.ts";
 import type { ClusterSecurity } from "../deps.ts";

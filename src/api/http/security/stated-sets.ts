@@ -1,6 +1,6 @@
-import { type Claims, elementsOf } from "../../../core/kernel/jwt-claims.ts";
-import { ProblemError } from "../../../core/kernel/problem-error.ts";
 import { setSegmentsOf } from "../../../core/metadata/key-patterns.ts";
+import { type Claims, elementsOf } from "../../../kernel/jwt-claims.ts";
+import { ProblemError } from "../../../kernel/problem-error.ts";
 import {
   fillIn,
   type Grant,

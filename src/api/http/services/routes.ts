@@ -1,7 +1,7 @@
 import { z } from "@hono/zod-openapi";
-import { InputError } from "../../../core/kernel/assert.ts";
-import { utf8 } from "../../../core/kernel/bytes.ts";
 import { type Context, check, LOCKS_BUCKET } from "../../../db/api.ts";
+import { InputError } from "../../../kernel/assert.ts";
+import { utf8 } from "../../../kernel/bytes.ts";
 import { nextTurn } from "../../../runtime/async/sleep.ts";
 import { checkType, readJson } from "../../listener/body.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";

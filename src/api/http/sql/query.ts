@@ -1,7 +1,5 @@
 import { z } from "@hono/zod-openapi";
 import { parse } from "lossless-json";
-import { InputError } from "../../../core/kernel/assert.ts";
-import { fromUtf8, utf8 } from "../../../core/kernel/bytes.ts";
 import {
   BOUND_MS,
   type Context,
@@ -19,6 +17,8 @@ import {
   toJson,
   type View,
 } from "../../../db/api.ts";
+import { InputError } from "../../../kernel/assert.ts";
+import { fromUtf8, utf8 } from "../../../kernel/bytes.ts";
 import { nextTurn } from "../../../runtime/async/sleep.ts";
 import { withTimeout } from "../../../runtime/async/timeout.ts";
 import { checkType, readJsonBytes } from "../../listener/body.ts";

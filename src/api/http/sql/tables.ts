@@ -1,6 +1,6 @@
-import { ProblemError } from "../../../core/kernel/problem-error.ts";
 import { type Declaration, declarationOf, tableName, tableRequestSchema } from "../../../core/metadata/tables.ts";
 import { check, type Reads, seesProgress, type TableStatus, type View } from "../../../db/api.ts";
+import { ProblemError } from "../../../kernel/problem-error.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";
 import { type Api, baseHeaders, jsonResponse } from "../handler/api.ts";
 import { checkWrite, commitChange, readSmallJson, redirectToLeader, stateOf, versionTag } from "../handler/control.ts";

@@ -1,7 +1,7 @@
 import type { Invitations } from "../../../cluster/bootstrap/invitations.ts";
 import type { BootstrapRequest, BootstrapResponse } from "../../../cluster/bootstrap/messages.ts";
 import { REQUEST_BYTES_MAX } from "../../../cluster/bootstrap/shared-secret.ts";
-import { InputError } from "../../../core/kernel/assert.ts";
+import { InputError } from "../../../kernel/assert.ts";
 import { readBody } from "../../listener/body.ts";
 import type { HttpRequest } from "../../listener/request.ts";
 import { unknownRoute } from "../unknown-route.ts";

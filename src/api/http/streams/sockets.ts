@@ -1,7 +1,7 @@
-import { InputError } from "../../../core/kernel/assert.ts";
-import { areSame } from "../../../core/kernel/key-ranges.ts";
-import { ProblemError } from "../../../core/kernel/problem-error.ts";
 import { type Caller, CLOSE, checkBucket } from "../../../db/api.ts";
+import { InputError } from "../../../kernel/assert.ts";
+import { areSame } from "../../../kernel/key-ranges.ts";
+import { ProblemError } from "../../../kernel/problem-error.ts";
 import type { MessageSocket, SocketHandler } from "../../../runtime/env/env.ts";
 import type { Access, Credential, RecheckResult } from "../../../security/auth/access.ts";
 import type { Principal } from "../../../security/auth/principal.ts";

@@ -1,5 +1,5 @@
-import { areSame } from "../../../core/kernel/key-ranges.ts";
-import { ProblemError } from "../../../core/kernel/problem-error.ts";
+import { areSame } from "../../../kernel/key-ranges.ts";
+import { ProblemError } from "../../../kernel/problem-error.ts";
 import type { RecheckResult } from "../../../security/auth/access.ts";
 import { grantsText, type Principal } from "../../../security/auth/principal.ts";
 import { charsOf, type StreamReservation } from "../../../security/auth/stream-budget.ts";

@@ -1,8 +1,8 @@
 import { z } from "@hono/zod-openapi";
-import { InputError } from "../../../core/kernel/assert.ts";
-import { EMPTY_BYTES, utf8 } from "../../../core/kernel/bytes.ts";
-import { ProblemError } from "../../../core/kernel/problem-error.ts";
 import { CLOSE, check, parseJson, sendBounded } from "../../../db/api.ts";
+import { InputError } from "../../../kernel/assert.ts";
+import { EMPTY_BYTES, utf8 } from "../../../kernel/bytes.ts";
+import { ProblemError } from "../../../kernel/problem-error.ts";
 import { Signal } from "../../../runtime/async/signal.ts";
 import type { HeaderView, MessageSocket, Timer } from "../../../runtime/env/env.ts";
 import { type HttpRequest, openBufferedCall } from "../../listener/request.ts";

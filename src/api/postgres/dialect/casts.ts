@@ -1,4 +1,4 @@
-import { InputError } from "../../../core/kernel/assert.ts";
+import { InputError } from "../../../kernel/assert.ts";
 import { KINDS, RANGES, type Target } from "./cast-types.ts";
 import { refused } from "./terms.ts";
 import { quoted } from "./tokens.ts";

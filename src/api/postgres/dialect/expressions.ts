@@ -1,4 +1,4 @@
-import { InputError } from "../../../core/kernel/assert.ts";
+import { InputError } from "../../../kernel/assert.ts";
 import { commonType, KINDS, type Target, targetAt, typeOfCall, typeOfNumber, UNKNOWN } from "./cast-types.ts";
 import { castTo } from "./casts.ts";
 import { elementOf, firstOf, signatureOf, type TranslatedCall } from "./functions.ts";

@@ -1,4 +1,4 @@
-import { InputError } from "../../../core/kernel/assert.ts";
+import { InputError } from "../../../kernel/assert.ts";
 import { otherRole } from "../settings.ts";
 import { lookedUp } from "./casts.ts";
 import { refused } from "./terms.ts";

@@ -1,4 +1,4 @@
-import { InputError } from "../../../core/kernel/assert.ts";
+import { InputError } from "../../../kernel/assert.ts";
 import { typeOfArithmetic } from "./cast-types.ts";
 import type { Rewriter } from "./rewriter.ts";
 import type { Scope } from "./scope.ts";

@@ -1,4 +1,4 @@
-import { InputError } from "../../../core/kernel/assert.ts";
+import { InputError } from "../../../kernel/assert.ts";
 import type { Token } from "./tokens.ts";
 
 /** The longest translated statement. A cast may repeat its operand, so nested casts could grow without end. */

@@ -1,4 +1,4 @@
-import { InputError } from "../../../core/kernel/assert.ts";
+import { InputError } from "../../../kernel/assert.ts";
 import { commonType } from "./cast-types.ts";
 import type { FunctionTranslations } from "./expressions.ts";
 import type { Rewriter } from "./rewriter.ts";

@@ -1,4 +1,4 @@
-import { InputError } from "../../../core/kernel/assert.ts";
+import { InputError } from "../../../kernel/assert.ts";
 import type { Rewriter } from "./rewriter.ts";
 import { type ConstraintStrength, commonKind, type Kind, type ParamConstraints, type Typed } from "./type-inference.ts";
 

@@ -1,4 +1,4 @@
-import { InputError } from "../../../core/kernel/assert.ts";
+import { InputError } from "../../../kernel/assert.ts";
 
 // Splits the SQL of Postgres clients into tokens that SQLite reads in the same way.
 

@@ -1,5 +1,5 @@
-import { InputError } from "../../../core/kernel/assert.ts";
 import type { Column } from "../../../core/metadata/tables.ts";
+import { InputError } from "../../../kernel/assert.ts";
 
 // The types that the translator infers for values, and the inference of parameter types from their uses.
 

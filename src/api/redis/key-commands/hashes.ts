@@ -1,8 +1,8 @@
 import type { Cell, Op } from "../../../../crdt/index.ts";
 import { fieldsOf } from "../../../core/conflicts/projection.ts";
 import { isOfNumber } from "../../../core/conflicts/redis-numbers.ts";
-import { COUNT_PREFIX, isReservedField, RESERVED_FIELDS } from "../../../core/kernel/redis-fields.ts";
 import type { RecordState } from "../../../db/api.ts";
+import { COUNT_PREFIX, isReservedField, RESERVED_FIELDS } from "../../../kernel/redis-fields.ts";
 import { fail, integerOf, nameOf, wrongArity } from "../arguments.ts";
 import type { Words } from "../command-reader.ts";
 import { distinctCounter } from "../distinct-names.ts";

@@ -1,6 +1,6 @@
 import type { Op } from "../../../../crdt/index.ts";
-import { COUNT_FIELD, integerIn, isInt64, VALUE_FIELD } from "../../../core/kernel/redis-fields.ts";
 import type { RecordChange, RecordState } from "../../../db/api.ts";
+import { COUNT_FIELD, integerIn, isInt64, VALUE_FIELD } from "../../../kernel/redis-fields.ts";
 import {
   type Expiry,
   type ExpiryUnit,

@@ -1,8 +1,8 @@
 import { encodeElement, type Op } from "../../../../crdt/index.ts";
 import { conflictsOf } from "../../../core/conflicts/conflict.ts";
 import { project, type Shown } from "../../../core/conflicts/projection.ts";
-import { COUNT_FIELD, COUNT_PREFIX, isInt64, VALUE_FIELD } from "../../../core/kernel/redis-fields.ts";
 import type { RecordChange, RecordState } from "../../../db/api.ts";
+import { COUNT_FIELD, COUNT_PREFIX, isInt64, VALUE_FIELD } from "../../../kernel/redis-fields.ts";
 import { fail, nameOf } from "../arguments.ts";
 import {
   assignment,

@@ -1,6 +1,6 @@
-import { InputError } from "../../../core/kernel/assert.ts";
-import { LruMap } from "../../../core/kernel/lru-map.ts";
-import { sizesOf } from "../../../core/kernel/memory-sizes.ts";
+import { InputError } from "../../../kernel/assert.ts";
+import { LruMap } from "../../../kernel/lru-map.ts";
+import { sizesOf } from "../../../kernel/memory-sizes.ts";
 import { Signal } from "../../../runtime/async/signal.ts";
 import { pollUntil, withTimeout } from "../../../runtime/async/timeout.ts";
 import type { Timer } from "../../../runtime/env/env.ts";

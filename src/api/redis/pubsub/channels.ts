@@ -1,5 +1,5 @@
-import { requireFeature } from "../../../core/kernel/features.ts";
 import { checkKey, type LocalShard } from "../../../db/api.ts";
+import { requireFeature } from "../../../kernel/features.ts";
 import type { Principal } from "../../../security/auth/principal.ts";
 import { fail, nameOf } from "../arguments.ts";
 import type { Words } from "../command-reader.ts";

@@ -1,5 +1,5 @@
-import { LruMap } from "../../../core/kernel/lru-map.ts";
-import { sizesOf } from "../../../core/kernel/memory-sizes.ts";
+import { LruMap } from "../../../kernel/lru-map.ts";
+import { sizesOf } from "../../../kernel/memory-sizes.ts";
 import { turnsOf } from "../../../runtime/async/counted-work.ts";
 import type { GatewayParts } from "../../gateway/gateway.ts";
 import { fail, keywordOf, wrongArity } from "../arguments.ts";

@@ -1,4 +1,4 @@
-import { sizesOf } from "../../../core/kernel/memory-sizes.ts";
+import { sizesOf } from "../../../kernel/memory-sizes.ts";
 import { fail, integerOf, keywordOf } from "../arguments.ts";
 import type { Words } from "../command-reader.ts";
 import type { Program, ProgramCommand } from "../programs/command.ts";

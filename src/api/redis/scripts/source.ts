@@ -1,4 +1,4 @@
-import { toHex } from "../../../core/kernel/bytes.ts";
+import { toHex } from "../../../kernel/bytes.ts";
 import type { Config } from "../../../runtime/config/types.ts";
 import { hashOf } from "../../../runtime/env/cryptography.ts";
 import type { Env } from "../../../runtime/env/env.ts";

@@ -1,7 +1,7 @@
 import { z } from "zod";
 import type { Row } from "../../../../crdt/index.ts";
-import { toHex, utf8 } from "../../../core/kernel/bytes.ts";
 import { type Level, problemOf, type Rows, type ShardOp } from "../../../db/api.ts";
+import { toHex, utf8 } from "../../../kernel/bytes.ts";
 import { BUCKET_KEY, OWN_KEYS } from "../../../storage/blobs/manifest.ts";
 import type { RowKey } from "../../../storage/store.ts";
 import type { S3Services } from "../operations/request-context.ts";

@@ -1,4 +1,4 @@
-import { fromUtf8 } from "../../../core/kernel/bytes.ts";
+import { fromUtf8 } from "../../../kernel/bytes.ts";
 import type { BufferedResponse } from "../../../runtime/env/env.ts";
 import { finishInTurns } from "../../../storage/mutex.ts";
 import { accessListInHeaders, accessListXml } from "../settings/access-lists.ts";

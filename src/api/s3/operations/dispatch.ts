@@ -1,5 +1,5 @@
-import { editDistance } from "../../../core/kernel/edit-distance.ts";
 import { isEncrypted } from "../../../core/metadata/default-key.ts";
+import { editDistance } from "../../../kernel/edit-distance.ts";
 import type { BufferedResponse } from "../../../runtime/env/env.ts";
 import { notImplemented, s3Error } from "../wire/errors.ts";
 import type { S3Request } from "../wire/request.ts";

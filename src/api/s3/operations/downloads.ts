@@ -1,4 +1,4 @@
-import { concatBytes } from "../../../core/kernel/bytes.ts";
+import { concatBytes } from "../../../kernel/bytes.ts";
 import type { BufferedResponse } from "../../../runtime/env/env.ts";
 import { CHUNK_BYTES } from "../../../storage/blobs/manifest.ts";
 import { notModified } from "../../listener/read-conditions.ts";

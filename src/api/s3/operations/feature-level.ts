@@ -1,4 +1,4 @@
-import { hasFeature, levelWith } from "../../../core/kernel/features.ts";
+import { hasFeature, levelWith } from "../../../kernel/features.ts";
 import type { GatewayParts } from "../../gateway/gateway.ts";
 import { s3Error } from "../wire/errors.ts";
 

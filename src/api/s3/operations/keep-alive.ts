@@ -1,5 +1,5 @@
-import { utf8 } from "../../../core/kernel/bytes.ts";
 import { INTERNAL, problemOf } from "../../../db/api.ts";
+import { utf8 } from "../../../kernel/bytes.ts";
 import { within } from "../../../runtime/async/timeout.ts";
 import type { BufferedResponse } from "../../../runtime/env/env.ts";
 import { errorXml } from "../wire/errors.ts";

@@ -1,5 +1,5 @@
-import { InputError } from "../../../core/kernel/assert.ts";
-import { fromBase64Url, fromUtf8, toBase64Url, utf8 } from "../../../core/kernel/bytes.ts";
+import { InputError } from "../../../kernel/assert.ts";
+import { fromBase64Url, fromUtf8, toBase64Url, utf8 } from "../../../kernel/bytes.ts";
 import type { BufferedResponse } from "../../../runtime/env/env.ts";
 import { compareUtf8 } from "../../../storage/key-order.ts";
 import { folderOf, type Scope, walk } from "../records/key-walk.ts";

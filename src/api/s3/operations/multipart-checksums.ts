@@ -1,5 +1,5 @@
-import { fromBase64, toBase64 } from "../../../core/kernel/bytes.ts";
 import type { StoredBody } from "../../../db/api.ts";
+import { fromBase64, toBase64 } from "../../../kernel/bytes.ts";
 import { hashOf } from "../../../runtime/env/cryptography.ts";
 import { finishInTurns } from "../../../storage/mutex.ts";
 import { CHECKSUMS, type Checksum, type ChecksumName, type Manifest } from "../records/layout.ts";

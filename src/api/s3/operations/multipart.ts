@@ -1,6 +1,6 @@
-import { fromHex, toHex } from "../../../core/kernel/bytes.ts";
 import { isEncrypted } from "../../../core/metadata/default-key.ts";
 import { type BodyLease, ignoreTransient } from "../../../db/api.ts";
+import { fromHex, toHex } from "../../../kernel/bytes.ts";
 import { hashOf } from "../../../runtime/env/cryptography.ts";
 import type { BufferedResponse } from "../../../runtime/env/env.ts";
 import { attributesOf, type VersionAttributes } from "../lifecycle/due.ts";

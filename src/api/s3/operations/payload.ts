@@ -1,4 +1,4 @@
-import { concatBytes, EMPTY_BYTES, fromUtf8, toBase64, toHex } from "../../../core/kernel/bytes.ts";
+import { concatBytes, EMPTY_BYTES, fromUtf8, toBase64, toHex } from "../../../kernel/bytes.ts";
 import type { Cryptography, Hasher } from "../../../runtime/env/cryptography.ts";
 import { finishInTurns } from "../../../storage/mutex.ts";
 import { bodyError, bodyIncomplete } from "../../listener/body.ts";

@@ -1,7 +1,7 @@
-import { toHex, utf8 } from "../../../core/kernel/bytes.ts";
-import { equalMacs } from "../../../core/kernel/mac.ts";
-import { ProblemError } from "../../../core/kernel/problem-error.ts";
 import { homeOf, isInside } from "../../../core/metadata/homes.ts";
+import { toHex, utf8 } from "../../../kernel/bytes.ts";
+import { equalMacs } from "../../../kernel/mac.ts";
+import { ProblemError } from "../../../kernel/problem-error.ts";
 import { hmac } from "../../../runtime/env/cryptography.ts";
 import { noteAct } from "../../listener/responses.ts";
 import { aclOf } from "../records/annotations.ts";

@@ -1,5 +1,5 @@
-import { toHex } from "../../../core/kernel/bytes.ts";
 import type { BodyLease } from "../../../db/api.ts";
+import { toHex } from "../../../kernel/bytes.ts";
 import type { BufferedResponse } from "../../../runtime/env/env.ts";
 import { BUCKET_KEY } from "../../../storage/blobs/manifest.ts";
 import type { RowKey } from "../../../storage/store.ts";

@@ -1,8 +1,8 @@
 import { z } from "zod";
 import type { Row } from "../../../../crdt/index.ts";
-import { compareText } from "../../../core/kernel/bytes.ts";
-import { LruMap } from "../../../core/kernel/lru-map.ts";
 import { type PlainOp, REMOVE_ALL, type RoutedRows, type ShardOp, seenIn, storedIn } from "../../../db/api.ts";
+import { compareText } from "../../../kernel/bytes.ts";
+import { LruMap } from "../../../kernel/lru-map.ts";
 import { BUCKET_KEY, OWN_KEYS } from "../../../storage/blobs/manifest.ts";
 import type { HttpRequest } from "../../listener/request.ts";
 import { noteAct } from "../../listener/responses.ts";

@@ -1,6 +1,6 @@
 import type { Cell, Op } from "../../../../crdt/index.ts";
-import { toHex, utf8 } from "../../../core/kernel/bytes.ts";
 import { type Change, ignoreTransient, REMOVE_ALL } from "../../../db/api.ts";
+import { toHex, utf8 } from "../../../kernel/bytes.ts";
 import { sleep } from "../../../runtime/async/sleep.ts";
 import { OWN_KEYS } from "../../../storage/blobs/manifest.ts";
 import type { RowKey } from "../../../storage/store.ts";

@@ -1,4 +1,4 @@
-import { MAX_CHARACTER } from "../../../core/kernel/max-character.ts";
+import { MAX_CHARACTER } from "../../../kernel/max-character.ts";
 import { OWN_KEYS } from "../../../storage/blobs/manifest.ts";
 import { unexpired, type Version } from "./layout.ts";
 import type { ObjectStorage } from "./object-storage.ts";

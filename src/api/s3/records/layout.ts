@@ -1,8 +1,8 @@
 import { z } from "zod";
 import type { Cell, Row } from "../../../../crdt/index.ts";
 import { later } from "../../../core/conflicts/orderings.ts";
-import { compareText, utf8 } from "../../../core/kernel/bytes.ts";
 import type { PlainOp } from "../../../db/api.ts";
+import { compareText, utf8 } from "../../../kernel/bytes.ts";
 import {
   annotatedBy,
   type Body,

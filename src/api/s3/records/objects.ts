@@ -1,7 +1,7 @@
 import { type Dot, dotKey, type Op, type Row } from "../../../../crdt/index.ts";
-import { toHex, utf8, utf8Length } from "../../../core/kernel/bytes.ts";
-import { ProblemError } from "../../../core/kernel/problem-error.ts";
 import { type Change, REMOVE_ALL, type Writer } from "../../../db/api.ts";
+import { toHex, utf8, utf8Length } from "../../../kernel/bytes.ts";
+import { ProblemError } from "../../../kernel/problem-error.ts";
 import { OWN_KEYS } from "../../../storage/blobs/manifest.ts";
 import type { RowKey } from "../../../storage/store.ts";
 import { dueIn } from "../lifecycle/due.ts";

@@ -1,7 +1,7 @@
 import type { Row } from "../../../../crdt/index.ts";
-import { toBase64, toHex } from "../../../core/kernel/bytes.ts";
 import { isEncrypted } from "../../../core/metadata/default-key.ts";
 import type { ObjectBodies, ObjectRouter } from "../../../db/api.ts";
+import { toBase64, toHex } from "../../../kernel/bytes.ts";
 import { nextTurn } from "../../../runtime/async/sleep.ts";
 import { MANY_CELLS } from "../../../storage/blobs/manifest.ts";
 import { finishInTurns, Mutex } from "../../../storage/mutex.ts";

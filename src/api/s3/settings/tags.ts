@@ -1,5 +1,5 @@
 import { z } from "zod";
-import { compareText } from "../../../core/kernel/bytes.ts";
+import { compareText } from "../../../kernel/bytes.ts";
 import { documentOf, group, repeated } from "../wire/documents.ts";
 import { s3Error } from "../wire/errors.ts";
 import { pairsOf } from "../wire/request.ts";

@@ -1,4 +1,4 @@
-import { concatBytes, EMPTY_BYTES } from "../../../core/kernel/bytes.ts";
+import { concatBytes, EMPTY_BYTES } from "../../../kernel/bytes.ts";
 import { bodyIncomplete } from "../../listener/body.ts";
 import { s3Error } from "./errors.ts";
 import { bytesOfHeader } from "./request.ts";

@@ -1,4 +1,4 @@
-import { fromBase64, fromHex, toBase64, toHex } from "../../../core/kernel/bytes.ts";
+import { fromBase64, fromHex, toBase64, toHex } from "../../../kernel/bytes.ts";
 
 // Combines the CRCs of parts into the object's CRC without reading bytes: crc(A B) = crc(A) · x^(bits of B) + crc(B), mod the polynomial.
 

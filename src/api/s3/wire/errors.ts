@@ -1,5 +1,5 @@
-import { ProblemError } from "../../../core/kernel/problem-error.ts";
 import type { Problem } from "../../../db/api.ts";
+import { ProblemError } from "../../../kernel/problem-error.ts";
 import type { BufferedResponse } from "../../../runtime/env/env.ts";
 import { type Xml, xmlResponse } from "./xml.ts";
 

@@ -1,4 +1,4 @@
-import { concatBytes, fromUtf8, utf8 } from "../../../core/kernel/bytes.ts";
+import { concatBytes, fromUtf8, utf8 } from "../../../kernel/bytes.ts";
 import { bodyIncomplete } from "../../listener/body.ts";
 import { s3Error } from "./errors.ts";
 

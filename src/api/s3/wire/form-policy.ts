@@ -1,6 +1,6 @@
 import { z } from "zod";
-import { InputError } from "../../../core/kernel/assert.ts";
-import { fromBase64, fromUtf8 } from "../../../core/kernel/bytes.ts";
+import { InputError } from "../../../kernel/assert.ts";
+import { fromBase64, fromUtf8 } from "../../../kernel/bytes.ts";
 import { s3Error } from "./errors.ts";
 
 // Checks the fields of a browser's upload form against the form's signed POST policy.

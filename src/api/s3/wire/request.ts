@@ -1,4 +1,4 @@
-import { utf8 } from "../../../core/kernel/bytes.ts";
+import { utf8 } from "../../../kernel/bytes.ts";
 import { type HttpRequest, percentDecode } from "../../listener/request.ts";
 import { s3Error } from "./errors.ts";
 

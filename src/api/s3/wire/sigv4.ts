@@ -1,5 +1,5 @@
-import { concatBytes, EMPTY_BYTES, toBase64, toHex, utf8 } from "../../../core/kernel/bytes.ts";
-import { equalMacs } from "../../../core/kernel/mac.ts";
+import { concatBytes, EMPTY_BYTES, toBase64, toHex, utf8 } from "../../../kernel/bytes.ts";
+import { equalMacs } from "../../../kernel/mac.ts";
 import { type Cryptography, hashOf, hmac } from "../../../runtime/env/cryptography.ts";
 import { compareUtf8 } from "../../../storage/key-order.ts";
 import { s3Error } from "./errors.ts";

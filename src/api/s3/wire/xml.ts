@@ -1,4 +1,4 @@
-import { InputError } from "../../../core/kernel/assert.ts";
+import { InputError } from "../../../kernel/assert.ts";
 import type { BufferedResponse } from "../../../runtime/env/env.ts";
 
 // Renders the XML of S3 responses, and parses the XML of requests.

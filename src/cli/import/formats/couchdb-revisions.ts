@@ -1,5 +1,5 @@
-import { BloomFilter } from "../../../core/kernel/bloom-filter.ts";
-import { fnv1a } from "../../../core/kernel/hashing.ts";
+import { BloomFilter } from "../../../kernel/bloom-filter.ts";
+import { fnv1a } from "../../../kernel/hashing.ts";
 import { CliError, EXIT } from "../../framework/exit.ts";
 import { formatCount } from "../../output/format.ts";
 import { Findings } from "../findings.ts";

@@ -1,5 +1,5 @@
 import { isUtf8 } from "node:buffer";
-import { isReservedField, RESERVED_FIELDS } from "../../../core/kernel/redis-fields.ts";
+import { isReservedField, RESERVED_FIELDS } from "../../../kernel/redis-fields.ts";
 import { digitsOf } from "../../framework/exact-json.ts";
 import { EACH_OBJECT, valuesIn } from "../json.ts";
 import type { TextLine } from "../lines.ts";

@@ -1,6 +1,6 @@
 import { ActorIndex } from "../../../../crdt/index.ts";
-import { assert, InputError } from "../../../core/kernel/assert.ts";
-import { compareText, toHex } from "../../../core/kernel/bytes.ts";
+import { assert, InputError } from "../../../kernel/assert.ts";
+import { compareText, toHex } from "../../../kernel/bytes.ts";
 import { mapConcurrently } from "../../../runtime/async/map-concurrently.ts";
 import type { Target, TargetFile } from "../../../runtime/env/backup-target.ts";
 import { ArchiveEncryption, type ArchiveEnv, ENCRYPTION_BYTES, KEY_BYTES } from "./encryption.ts";

@@ -1,6 +1,6 @@
 import type { ActorIndex, MissingRange, VersionVector } from "../../../../crdt/index.ts";
-import { InputError, present } from "../../../core/kernel/assert.ts";
-import { type ActorId, nodeOfActor, startOfActor } from "../../../core/kernel/ids.ts";
+import { InputError, present } from "../../../kernel/assert.ts";
+import { type ActorId, nodeOfActor, startOfActor } from "../../../kernel/ids.ts";
 import type { BackupFile, Manifest } from "./manifest.ts";
 import { rowsTag, vectorIn, type WithTable } from "./runs.ts";
 

@@ -1,4 +1,4 @@
-import { fromUtf8, utf8 } from "../../../core/kernel/bytes.ts";
+import { fromUtf8, utf8 } from "../../../kernel/bytes.ts";
 import { mapConcurrently } from "../../../runtime/async/map-concurrently.ts";
 import type { Archive } from "./archive.ts";
 import type { BackupFile, Manifest } from "./manifest.ts";

@@ -1,6 +1,6 @@
 import { z } from "zod";
-import { InputError } from "../../../core/kernel/assert.ts";
-import { fromUtf8, Reader, utf8, Writer } from "../../../core/kernel/bytes.ts";
+import { InputError } from "../../../kernel/assert.ts";
+import { fromUtf8, Reader, utf8, Writer } from "../../../kernel/bytes.ts";
 import type { StoredRow } from "../../../storage/store.ts";
 import { jsonIn } from "./manifest.ts";
 

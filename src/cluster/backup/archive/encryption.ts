@@ -1,7 +1,7 @@
-import { parseAesKey } from "../../../core/kernel/aead.ts";
-import { InputError } from "../../../core/kernel/assert.ts";
-import { concatBytes, toHex, utf8 } from "../../../core/kernel/bytes.ts";
-import { Mac } from "../../../core/kernel/mac.ts";
+import { parseAesKey } from "../../../kernel/aead.ts";
+import { InputError } from "../../../kernel/assert.ts";
+import { concatBytes, toHex, utf8 } from "../../../kernel/bytes.ts";
+import { Mac } from "../../../kernel/mac.ts";
 import type { Archives } from "../../../runtime/env/backup-target.ts";
 import type { Env } from "../../../runtime/env/env.ts";
 

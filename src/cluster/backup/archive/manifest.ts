@@ -1,6 +1,6 @@
 import { z } from "zod";
-import { InputError } from "../../../core/kernel/assert.ts";
-import { fromUtf8, utf8 } from "../../../core/kernel/bytes.ts";
+import { InputError } from "../../../kernel/assert.ts";
+import { fromUtf8, utf8 } from "../../../kernel/bytes.ts";
 
 // The manifest of a backup and its versioned encoding. Storing it is what commits the backup.
 

@@ -1,4 +1,4 @@
-import { InputError } from "../../../core/kernel/assert.ts";
+import { InputError } from "../../../kernel/assert.ts";
 import { mapConcurrently } from "../../../runtime/async/map-concurrently.ts";
 import type { Archive } from "./archive.ts";
 import type { StoredManifest } from "./manifest.ts";

@@ -1,6 +1,6 @@
 import { type ActorIndex, decodeDifference, unpackTable, VersionVector } from "../../../../crdt/index.ts";
-import { InputError } from "../../../core/kernel/assert.ts";
-import { fromBase64 } from "../../../core/kernel/bytes.ts";
+import { InputError } from "../../../kernel/assert.ts";
+import { fromBase64 } from "../../../kernel/bytes.ts";
 import { decodeRuns } from "./contents.ts";
 import type { BackupFile, Manifest } from "./manifest.ts";
 

@@ -1,4 +1,4 @@
-import { InputError } from "../../../core/kernel/assert.ts";
+import { InputError } from "../../../kernel/assert.ts";
 import { mapConcurrently } from "../../../runtime/async/map-concurrently.ts";
 import type { Archive, ShardBackups, ShardName } from "./archive.ts";
 import { newestConfigured } from "./chain.ts";

@@ -1,5 +1,5 @@
-import { present } from "../../../core/kernel/assert.ts";
-import { fromUtf8 } from "../../../core/kernel/bytes.ts";
+import { present } from "../../../kernel/assert.ts";
+import { fromUtf8 } from "../../../kernel/bytes.ts";
 import { mapConcurrently } from "../../../runtime/async/map-concurrently.ts";
 import { type Archive, timeOfManifest } from "./archive.ts";
 import { type Chain, chainTo, firstComplete, gapsIn, lostTimesIn } from "./chain.ts";

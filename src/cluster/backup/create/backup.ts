@@ -1,10 +1,10 @@
 import { encodeDifference, type Layout, packTable, VersionVector } from "../../../../crdt/index.ts";
-import { present } from "../../../core/kernel/assert.ts";
-import { toBase64 } from "../../../core/kernel/bytes.ts";
-import { hasFeature } from "../../../core/kernel/features.ts";
-import type { ActorId } from "../../../core/kernel/ids.ts";
-import { sizesOf } from "../../../core/kernel/memory-sizes.ts";
 import { EVERYWHERE_NAME } from "../../../core/metadata/homes.ts";
+import { present } from "../../../kernel/assert.ts";
+import { toBase64 } from "../../../kernel/bytes.ts";
+import { hasFeature } from "../../../kernel/features.ts";
+import type { ActorId } from "../../../kernel/ids.ts";
+import { sizesOf } from "../../../kernel/memory-sizes.ts";
 import { Unavailable } from "../../../replica/api.ts";
 import { writtenMsOf } from "../../../replica/encryption/envelope.ts";
 import type { RawData, RawRows, RawSnapshot } from "../../../replica/snapshot/raw-data.ts";

@@ -1,5 +1,5 @@
-import { InputError, InternalError, present } from "../../../core/kernel/assert.ts";
-import { compareText } from "../../../core/kernel/bytes.ts";
+import { InputError, InternalError, present } from "../../../kernel/assert.ts";
+import { compareText } from "../../../kernel/bytes.ts";
 import { mapConcurrently } from "../../../runtime/async/map-concurrently.ts";
 import type { Archive } from "../archive/archive.ts";
 import { eachLine } from "../archive/chunk-files.ts";

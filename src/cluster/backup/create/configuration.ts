@@ -1,10 +1,10 @@
-import { hasFeature } from "../../../core/kernel/features.ts";
-import type { Sha256 } from "../../../core/kernel/hashing.ts";
 import { versionOfRole } from "../../../core/metadata/access-commands.ts";
 import { encodeState } from "../../../core/metadata/codec.ts";
 import type { ApiToken } from "../../../core/metadata/schemas.ts";
 import type { ControlState } from "../../../core/metadata/state.ts";
 import { withoutS3Secret } from "../../../core/metadata/token-hashes.ts";
+import { hasFeature } from "../../../kernel/features.ts";
+import type { Sha256 } from "../../../kernel/hashing.ts";
 
 // The part of the cluster's metadata that goes into a backup.
 

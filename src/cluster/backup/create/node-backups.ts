@@ -1,5 +1,5 @@
-import { InputError } from "../../../core/kernel/assert.ts";
 import { type ControlState, sorted } from "../../../core/metadata/state.ts";
+import { InputError } from "../../../kernel/assert.ts";
 import type { Env } from "../../../runtime/env/env.ts";
 import type { Closer } from "../../../storage/close-all.ts";
 import type { Placement } from "../../placement/placement.ts";

@@ -1,5 +1,5 @@
 import { decodeEntry, decodeRow } from "../../../../crdt/index.ts";
-import { InputError } from "../../../core/kernel/assert.ts";
+import { InputError } from "../../../kernel/assert.ts";
 import { Unavailable } from "../../../replica/api.ts";
 import type { Chunks } from "../../../replica/chunks/chunks.ts";
 import { ChunkMissing } from "../../../replica/chunks/fetch.ts";

@@ -1,5 +1,5 @@
 import type { Layout } from "../../../../crdt/index.ts";
-import { InputError, InternalError } from "../../../core/kernel/assert.ts";
+import { InputError, InternalError } from "../../../kernel/assert.ts";
 import type { RawData } from "../../../replica/snapshot/raw-data.ts";
 import type { Config } from "../../../runtime/config/types.ts";
 import type { Archives } from "../../../runtime/env/backup-target.ts";

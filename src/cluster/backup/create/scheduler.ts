@@ -1,5 +1,5 @@
-import { InputError } from "../../../core/kernel/assert.ts";
-import { isLoopbackHost } from "../../../core/kernel/host-port.ts";
+import { InputError } from "../../../kernel/assert.ts";
+import { isLoopbackHost } from "../../../kernel/host-port.ts";
 import { within } from "../../../runtime/async/timeout.ts";
 import type { Config } from "../../../runtime/config/types.ts";
 import type { Timer } from "../../../runtime/env/env.ts";

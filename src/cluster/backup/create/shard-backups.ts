@@ -1,6 +1,6 @@
-import { InputError } from "../../../core/kernel/assert.ts";
 import { isVacant } from "../../../core/metadata/resharding.ts";
 import { type ControlState, sorted } from "../../../core/metadata/state.ts";
+import { InputError } from "../../../kernel/assert.ts";
 import { parseBody } from "../../../runtime/transport/frames.ts";
 import type { Closer } from "../../../storage/close-all.ts";
 import { Semaphore } from "../../../storage/mutex.ts";

@@ -1,8 +1,8 @@
 import { decodeEntry, includes, VersionVector } from "../../../../crdt/index.ts";
-import { fromBase64, utf8 } from "../../../core/kernel/bytes.ts";
-import { hasFeature } from "../../../core/kernel/features.ts";
-import { type ActorId, parseActorId } from "../../../core/kernel/ids.ts";
 import type { ControlState } from "../../../core/metadata/state.ts";
+import { fromBase64, utf8 } from "../../../kernel/bytes.ts";
+import { hasFeature } from "../../../kernel/features.ts";
+import { type ActorId, parseActorId } from "../../../kernel/ids.ts";
 import { readableOf } from "../../../replica/encryption/envelope.ts";
 import { allShards, EVERYWHERE, type Shard } from "../../placement/shard-map.ts";
 import type { Archive } from "../archive/archive.ts";

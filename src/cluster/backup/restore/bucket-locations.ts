@@ -1,8 +1,8 @@
-import { InputError, present } from "../../../core/kernel/assert.ts";
 import { homesOfKey } from "../../../core/metadata/home-commands.ts";
 import { homeOf } from "../../../core/metadata/homes.ts";
 import { isVacant } from "../../../core/metadata/resharding.ts";
 import { type ControlState, sorted } from "../../../core/metadata/state.ts";
+import { InputError, present } from "../../../kernel/assert.ts";
 import { mapConcurrently } from "../../../runtime/async/map-concurrently.ts";
 import { EVERYWHERE, type Shard, shardsOfBucket } from "../../placement/shard-map.ts";
 import { defaultKeyOf } from "../../placement/shards/bucket-keys.ts";

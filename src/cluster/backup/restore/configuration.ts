@@ -1,11 +1,11 @@
 import { hasRegionOrder } from "../../../core/conflicts/policy.ts";
-import { hasFeature } from "../../../core/kernel/features.ts";
 import { isEncrypted } from "../../../core/metadata/default-key.ts";
 import { hasPlace, withPlace } from "../../../core/metadata/dropped-keys.ts";
 import { isWithinHome, nameOfHome } from "../../../core/metadata/generations.ts";
 import { homeOf } from "../../../core/metadata/homes.ts";
 import type { BucketKey } from "../../../core/metadata/schemas.ts";
 import { type ControlState, sorted } from "../../../core/metadata/state.ts";
+import { hasFeature } from "../../../kernel/features.ts";
 import type { Plan } from "./plan.ts";
 import { rightsAfterRestore } from "./rights.ts";
 

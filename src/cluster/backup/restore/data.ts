@@ -1,9 +1,9 @@
 import { decodeEntry, includes } from "../../../../crdt/index.ts";
 import { Policies } from "../../../core/conflicts/policy.ts";
-import { present } from "../../../core/kernel/assert.ts";
-import { equalBytes } from "../../../core/kernel/bytes.ts";
-import type { NodeId, Region } from "../../../core/kernel/ids.ts";
 import { firstOfEra } from "../../../core/metadata/dropped-keys.ts";
+import { present } from "../../../kernel/assert.ts";
+import { equalBytes } from "../../../kernel/bytes.ts";
+import type { NodeId, Region } from "../../../kernel/ids.ts";
 import { BucketKeys, SAVED_RELEASES } from "../../../replica/encryption/bucket-keys.ts";
 import { forRestoredRows, type KeptKey } from "../../../replica/encryption/kept-keys.ts";
 import { Replica } from "../../../replica/replica.ts";

@@ -1,5 +1,5 @@
 import type { VersionVector } from "../../../../crdt/index.ts";
-import { present } from "../../../core/kernel/assert.ts";
+import { present } from "../../../kernel/assert.ts";
 import type { Replica } from "../../../replica/replica.ts";
 import { DiskFullError } from "../../../storage/store.ts";
 import { folderOf, folderTagOf, SHARD_NOTE, WHOLE_NOTE } from "../../placement/shards/folders.ts";

@@ -1,9 +1,9 @@
-import { InputError } from "../../../core/kernel/assert.ts";
 import { nameOfHome } from "../../../core/metadata/generations.ts";
 import { withKeysFollowing } from "../../../core/metadata/home-commands.ts";
 import { type Holders, homeOf, isInside, SHARDS_OF_NODE_MAX } from "../../../core/metadata/homes.ts";
 import { generationsOf } from "../../../core/metadata/resharding.ts";
 import { type ControlState, sorted } from "../../../core/metadata/state.ts";
+import { InputError } from "../../../kernel/assert.ts";
 import { allShards, EVERYWHERE, type Shard, shardsOf } from "../../placement/shard-map.ts";
 import { shardsText } from "../archive/shards.ts";
 import type { BucketLocations, ShardPlan } from "./bucket-locations.ts";

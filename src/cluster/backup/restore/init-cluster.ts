@@ -1,7 +1,7 @@
 import type { VersionVector } from "../../../../crdt/index.ts";
-import { nodeOfActor, startOfActor } from "../../../core/kernel/ids.ts";
 import { MAX } from "../../../core/metadata/schemas.ts";
 import type { ControlState } from "../../../core/metadata/state.ts";
+import { nodeOfActor, startOfActor } from "../../../kernel/ids.ts";
 import { actorDigestOf } from "../../../replica/types/actor-digest.ts";
 import { firstState, writeRaftLog, writeStateCache } from "../../control-plane/offline-bootstrap.ts";
 import type { RestoreTarget } from "./data.ts";

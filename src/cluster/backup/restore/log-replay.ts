@@ -1,6 +1,6 @@
 import { decodeEntry, includes, type VersionVector } from "../../../../crdt/index.ts";
-import { present } from "../../../core/kernel/assert.ts";
-import type { ActorId } from "../../../core/kernel/ids.ts";
+import { present } from "../../../kernel/assert.ts";
+import type { ActorId } from "../../../kernel/ids.ts";
 import { readableOf } from "../../../replica/encryption/envelope.ts";
 import type { LoggedEntry } from "../archive/contents.ts";
 

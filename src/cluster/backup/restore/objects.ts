@@ -1,5 +1,5 @@
-import { InputError } from "../../../core/kernel/assert.ts";
-import { concatBytes, EMPTY_BYTES } from "../../../core/kernel/bytes.ts";
+import { InputError } from "../../../kernel/assert.ts";
+import { concatBytes, EMPTY_BYTES } from "../../../kernel/bytes.ts";
 import { scanReferences } from "../../../replica/chunks/reference-scan.ts";
 import type { Replica } from "../../../replica/replica.ts";
 import { mapConcurrently } from "../../../runtime/async/map-concurrently.ts";

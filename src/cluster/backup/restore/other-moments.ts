@@ -1,4 +1,4 @@
-import { InputError } from "../../../core/kernel/assert.ts";
+import { InputError } from "../../../kernel/assert.ts";
 import type { Manifest } from "../archive/manifest.ts";
 
 // Finds a time to suggest when the requested time can't be restored. During a resharding, buckets switch faster than shards are backed up,

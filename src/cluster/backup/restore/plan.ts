@@ -1,9 +1,9 @@
 import type { Layout } from "../../../../crdt/index.ts";
-import { InputError, present } from "../../../core/kernel/assert.ts";
-import { fromHex } from "../../../core/kernel/bytes.ts";
-import { LEVEL_KNOWN } from "../../../core/kernel/features.ts";
 import { decodeState } from "../../../core/metadata/codec.ts";
 import type { ControlState } from "../../../core/metadata/state.ts";
+import { InputError, present } from "../../../kernel/assert.ts";
+import { fromHex } from "../../../kernel/bytes.ts";
+import { LEVEL_KNOWN } from "../../../kernel/features.ts";
 import { LAYOUT } from "../../../replica/replica.ts";
 import type { Archive } from "../archive/archive.ts";
 import { type Chain, chainFor } from "../archive/chain.ts";

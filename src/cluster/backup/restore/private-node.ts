@@ -1,4 +1,4 @@
-import { present } from "../../../core/kernel/assert.ts";
+import { present } from "../../../kernel/assert.ts";
 import { sleep } from "../../../runtime/async/sleep.ts";
 import type { Config } from "../../../runtime/config/types.ts";
 import type { Address, Env, HttpHandler, Network } from "../../../runtime/env/env.ts";

@@ -1,9 +1,9 @@
 import { decodeEntry } from "../../../../crdt/index.ts";
-import { InputError } from "../../../core/kernel/assert.ts";
-import { nodeOfActor } from "../../../core/kernel/ids.ts";
 import { DEFAULT_KEY, hasDerivedKey } from "../../../core/metadata/default-key.ts";
 import type { ControlState } from "../../../core/metadata/state.ts";
 import { decodeStateTransfer } from "../../../core/metadata/state-transfer.ts";
+import { InputError } from "../../../kernel/assert.ts";
+import { nodeOfActor } from "../../../kernel/ids.ts";
 import { LAYOUT } from "../../../replica/replica.ts";
 import { makeConfig } from "../../../runtime/config/config.ts";
 import { resolveSettings } from "../../../runtime/config/resolve.ts";

@@ -1,7 +1,7 @@
-import { InputError } from "../../../core/kernel/assert.ts";
 import { EVERYWHERE_NAME, homeOf } from "../../../core/metadata/homes.ts";
 import { ENDED_MOVES_MAX } from "../../../core/metadata/moves.ts";
 import type { ControlState } from "../../../core/metadata/state.ts";
+import { InputError } from "../../../kernel/assert.ts";
 import type { Chain } from "../archive/chain.ts";
 import { shortfallOf } from "../archive/coverage.ts";
 import type { WithTable } from "../archive/runs.ts";

@@ -1,5 +1,5 @@
-import { present } from "../../../core/kernel/assert.ts";
-import { EMPTY_BYTES } from "../../../core/kernel/bytes.ts";
+import { present } from "../../../kernel/assert.ts";
+import { EMPTY_BYTES } from "../../../kernel/bytes.ts";
 import type { Env } from "../../../runtime/env/env.ts";
 import type { Store } from "../../../storage/store.ts";
 

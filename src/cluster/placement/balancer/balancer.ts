@@ -1,7 +1,7 @@
-import { InputError } from "../../../core/kernel/assert.ts";
-import { hasFeature } from "../../../core/kernel/features.ts";
 import type { Order } from "../../../core/metadata/rebalancing.ts";
 import type { ControlState } from "../../../core/metadata/state.ts";
+import { InputError } from "../../../kernel/assert.ts";
+import { hasFeature } from "../../../kernel/features.ts";
 import { PeriodicTask } from "../../../runtime/async/periodic-task.ts";
 import type { Config } from "../../../runtime/config/types.ts";
 import type { Env } from "../../../runtime/env/env.ts";

@@ -1,7 +1,7 @@
-import { present } from "../../../core/kernel/assert.ts";
 import type { Step } from "../../../core/metadata/holder-commands.ts";
 import { SHARDS_MAX } from "../../../core/metadata/homes.ts";
 import type { Cause } from "../../../core/metadata/rebalancing.ts";
+import { present } from "../../../kernel/assert.ts";
 import { holdersOf } from "../shard-map.ts";
 import { isLiving, type PlannerInputs } from "./inputs.ts";
 import type { Transfer } from "./planned-layout.ts";

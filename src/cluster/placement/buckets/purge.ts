@@ -1,7 +1,7 @@
 import type { VersionVector } from "../../../../crdt/index.ts";
-import { UPLOAD_KEYS } from "../../../core/kernel/device-mark-keys.ts";
 import { type Drop, dropOf } from "../../../core/metadata/drops.ts";
 import { EVERYWHERE_NAME, homeOf } from "../../../core/metadata/homes.ts";
+import { UPLOAD_KEYS } from "../../../kernel/device-mark-keys.ts";
 import { type ClientWrite, type ScanResult, Unavailable } from "../../../replica/api.ts";
 import { ending, holdsIn } from "../../../replica/escrow/hold.ts";
 import type { Replica } from "../../../replica/replica.ts";

@@ -1,6 +1,6 @@
-import { utf8 } from "../../../core/kernel/bytes.ts";
-import { fnv1a } from "../../../core/kernel/hashing.ts";
 import type { ControlState } from "../../../core/metadata/state.ts";
+import { utf8 } from "../../../kernel/bytes.ts";
+import { fnv1a } from "../../../kernel/hashing.ts";
 import { PeriodicTask } from "../../../runtime/async/periodic-task.ts";
 import type { Env } from "../../../runtime/env/env.ts";
 import type { LocalReplica, Replicas } from "../migration/replicas.ts";

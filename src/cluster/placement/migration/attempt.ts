@@ -1,6 +1,6 @@
-import type { NodeId } from "../../../core/kernel/ids.ts";
 import type { Move } from "../../../core/metadata/moves.ts";
 import type { ControlState } from "../../../core/metadata/state.ts";
+import type { NodeId } from "../../../kernel/ids.ts";
 import { Unavailable } from "../../../replica/api.ts";
 import { isTransient } from "../../../replica/types/transient-errors.ts";
 import { sleep } from "../../../runtime/async/sleep.ts";

@@ -1,7 +1,7 @@
-import type { NodeId } from "../../../core/kernel/ids.ts";
 import type { Resharding } from "../../../core/metadata/homes.ts";
 import type { Move } from "../../../core/metadata/moves.ts";
 import { type ControlState, sorted } from "../../../core/metadata/state.ts";
+import type { NodeId } from "../../../kernel/ids.ts";
 import { Unavailable } from "../../../replica/api.ts";
 import type { Chunks } from "../../../replica/chunks/chunks.ts";
 import type { Replica } from "../../../replica/replica.ts";

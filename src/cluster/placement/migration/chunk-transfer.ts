@@ -1,5 +1,5 @@
 import { decodeRow } from "../../../../crdt/index.ts";
-import { hasFeature } from "../../../core/kernel/features.ts";
+import { hasFeature } from "../../../kernel/features.ts";
 import { Unavailable } from "../../../replica/api.ts";
 import type { ChunkSource } from "../../../replica/chunks/fetch.ts";
 import type { MigratedRecord } from "../../../replica/migration/source.ts";

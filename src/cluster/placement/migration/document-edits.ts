@@ -1,5 +1,5 @@
 import { decodeRow, dotKey, type Part, type Row } from "../../../../crdt/index.ts";
-import { LruMap } from "../../../core/kernel/lru-map.ts";
+import { LruMap } from "../../../kernel/lru-map.ts";
 import { type Packed, packed, unpacked } from "./rpc-messages.ts";
 
 // Incremental migration of collaborative documents.

@@ -1,8 +1,8 @@
 import { decodeRow, isPresent } from "../../../../crdt/index.ts";
-import { present } from "../../../core/kernel/assert.ts";
-import { isMarkKey } from "../../../core/kernel/device-mark-keys.ts";
-import { type ActorId, type NodeId, nodeOfActor } from "../../../core/kernel/ids.ts";
 import type { HomeMap } from "../../../core/metadata/homes.ts";
+import { present } from "../../../kernel/assert.ts";
+import { isMarkKey } from "../../../kernel/device-mark-keys.ts";
+import { type ActorId, type NodeId, nodeOfActor } from "../../../kernel/ids.ts";
 import { Unavailable } from "../../../replica/api.ts";
 import { receiptBuckets } from "../../../replica/idempotency/receipts.ts";
 import { STEP } from "../../../replica/migration/source.ts";

@@ -1,5 +1,5 @@
-import { type ActorId, nodeOfActor } from "../../../core/kernel/ids.ts";
 import type { ControlState } from "../../../core/metadata/state.ts";
+import { type ActorId, nodeOfActor } from "../../../kernel/ids.ts";
 import { maySell, type ShareOwnership } from "../../../replica/types/share-owners.ts";
 import type { Shard } from "../shard-map.ts";
 import { holding, serving } from "./homes.ts";

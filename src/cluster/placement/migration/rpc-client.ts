@@ -1,5 +1,5 @@
-import type { NodeId } from "../../../core/kernel/ids.ts";
 import type { ControlState } from "../../../core/metadata/state.ts";
+import type { NodeId } from "../../../kernel/ids.ts";
 import { Unavailable } from "../../../replica/api.ts";
 import { isTransient } from "../../../replica/types/transient-errors.ts";
 import { within } from "../../../runtime/async/timeout.ts";

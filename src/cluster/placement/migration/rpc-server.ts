@@ -1,6 +1,6 @@
 import { type IdempotencyKey, REQUEST_BODY_BYTES, REQUEST_ID_BYTES } from "../../../../crdt/index.ts";
-import { concatBytes, EMPTY_BYTES, utf8 } from "../../../core/kernel/bytes.ts";
-import { parseActorId } from "../../../core/kernel/ids.ts";
+import { concatBytes, EMPTY_BYTES, utf8 } from "../../../kernel/bytes.ts";
+import { parseActorId } from "../../../kernel/ids.ts";
 import { type PartitionSeen, Unavailable } from "../../../replica/api.ts";
 import type { MigratedRecord, MigrationSource } from "../../../replica/migration/source.ts";
 import type { Replica } from "../../../replica/replica.ts";

@@ -1,8 +1,8 @@
 import { decodeRow } from "../../../../crdt/index.ts";
-import { type ActorId, type NodeId, nodeOfActor } from "../../../core/kernel/ids.ts";
 import { EVERYWHERE_NAME, homeOf } from "../../../core/metadata/homes.ts";
 import { hiddenIn } from "../../../core/metadata/moves.ts";
 import type { ControlState } from "../../../core/metadata/state.ts";
+import { type ActorId, type NodeId, nodeOfActor } from "../../../kernel/ids.ts";
 import type { MigratedRecord } from "../../../replica/migration/source.ts";
 import { runsWithShares } from "../../../replica/types/share-owners.ts";
 import { ignoreTransient, isTransient } from "../../../replica/types/transient-errors.ts";

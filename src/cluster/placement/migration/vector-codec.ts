@@ -1,7 +1,7 @@
 import { ActorIndex, packTable, ShortVectors, unpackTable, VersionVector } from "../../../../crdt/index.ts";
-import { present } from "../../../core/kernel/assert.ts";
-import { fromUtf8, utf8 } from "../../../core/kernel/bytes.ts";
-import { hasFeature } from "../../../core/kernel/features.ts";
+import { present } from "../../../kernel/assert.ts";
+import { fromUtf8, utf8 } from "../../../kernel/bytes.ts";
+import { hasFeature } from "../../../kernel/features.ts";
 import { Unavailable } from "../../../replica/api.ts";
 import type { Replica } from "../../../replica/replica.ts";
 import { Mutex } from "../../../storage/mutex.ts";

@@ -1,8 +1,8 @@
 import { decodeDifference, encodeDifference, packTable, unpackTable, VersionVector } from "../../../../crdt/index.ts";
-import { present } from "../../../core/kernel/assert.ts";
-import { fromBase64, toBase64 } from "../../../core/kernel/bytes.ts";
-import { hasFeature } from "../../../core/kernel/features.ts";
 import type { ControlState } from "../../../core/metadata/state.ts";
+import { present } from "../../../kernel/assert.ts";
+import { fromBase64, toBase64 } from "../../../kernel/bytes.ts";
+import { hasFeature } from "../../../kernel/features.ts";
 import { type LocalState, Unavailable } from "../../../replica/api.ts";
 import type { RunTable } from "../../../replica/rows/run-table.ts";
 import { Mutex } from "../../../storage/mutex.ts";

@@ -1,6 +1,6 @@
 import { decodeRow, encodePartialRow } from "../../../../crdt/index.ts";
-import { type ActorId, nodeOfActor, startOfActor } from "../../../core/kernel/ids.ts";
 import type { ControlState } from "../../../core/metadata/state.ts";
+import { type ActorId, nodeOfActor, startOfActor } from "../../../kernel/ids.ts";
 import type { MigratedRecord } from "../../../replica/migration/source.ts";
 import type { LocalReplica } from "../migration/replicas.ts";
 

@@ -1,4 +1,4 @@
-import { MAX_CHARACTER } from "../../../core/kernel/max-character.ts";
+import { MAX_CHARACTER } from "../../../kernel/max-character.ts";
 import { Unavailable } from "../../../replica/api.ts";
 import { receiptBuckets } from "../../../replica/idempotency/receipts.ts";
 import { recordOfAuxRow } from "../../../replica/rows/aux-rows.ts";

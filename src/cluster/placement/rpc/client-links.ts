@@ -1,4 +1,4 @@
-import { InputError } from "../../../core/kernel/assert.ts";
+import { InputError } from "../../../kernel/assert.ts";
 import type { Address, Env } from "../../../runtime/env/env.ts";
 import { type Channel, ChannelRefused, Channels, type Message } from "../../../runtime/transport/channels.ts";
 import { LinkError } from "../../../runtime/transport/link.ts";

@@ -1,7 +1,7 @@
-import { utf8 } from "../../../core/kernel/bytes.ts";
-import { fnv1a } from "../../../core/kernel/hashing.ts";
 import type { Holders } from "../../../core/metadata/homes.ts";
 import type { ControlState } from "../../../core/metadata/state.ts";
+import { utf8 } from "../../../kernel/bytes.ts";
+import { fnv1a } from "../../../kernel/hashing.ts";
 import type { Replica } from "../../../replica/replica.ts";
 import { Backoff } from "../../../runtime/async/backoff.ts";
 import type { Env } from "../../../runtime/env/env.ts";

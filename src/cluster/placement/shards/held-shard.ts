@@ -1,9 +1,9 @@
 import type { Policies } from "../../../core/conflicts/policy.ts";
-import { InputError } from "../../../core/kernel/assert.ts";
-import type { NodeId } from "../../../core/kernel/ids.ts";
-import { sizesOf } from "../../../core/kernel/memory-sizes.ts";
 import { type Holders, isInside, nodesOf } from "../../../core/metadata/homes.ts";
 import { type ControlState, ttlsOf } from "../../../core/metadata/state.ts";
+import { InputError } from "../../../kernel/assert.ts";
+import type { NodeId } from "../../../kernel/ids.ts";
+import { sizesOf } from "../../../kernel/memory-sizes.ts";
 import type { Chunks } from "../../../replica/chunks/chunks.ts";
 import type { Documents } from "../../../replica/documents/documents.ts";
 import type { Engines } from "../../../replica/documents/engines.ts";

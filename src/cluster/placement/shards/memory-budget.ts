@@ -1,4 +1,4 @@
-import type { MemorySizes } from "../../../core/kernel/memory-sizes.ts";
+import type { MemorySizes } from "../../../kernel/memory-sizes.ts";
 import type { Config } from "../../../runtime/config/types.ts";
 
 // The budgets of the row caches and logs of a node's replicas.

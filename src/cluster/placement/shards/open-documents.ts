@@ -1,5 +1,5 @@
-import { requireFeature } from "../../../core/kernel/features.ts";
 import type { ControlState } from "../../../core/metadata/state.ts";
+import { requireFeature } from "../../../kernel/features.ts";
 import type { ReplicaApi } from "../../../replica/api.ts";
 import { DocumentCompaction } from "../../../replica/documents/compaction.ts";
 import { Documents } from "../../../replica/documents/documents.ts";

@@ -1,5 +1,5 @@
 import { z } from "zod";
-import type { NodeId } from "../../../core/kernel/ids.ts";
+import type { NodeId } from "../../../kernel/ids.ts";
 import type { Replica } from "../../../replica/replica.ts";
 import { IS_COMPLETE, SNAPSHOT_OFFER } from "../../../replica/sync/messages.ts";
 import { ignoreTransient } from "../../../replica/types/transient-errors.ts";

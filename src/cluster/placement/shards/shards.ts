@@ -1,8 +1,8 @@
-import { InputError } from "../../../core/kernel/assert.ts";
-import type { NodeId } from "../../../core/kernel/ids.ts";
 import type { Step } from "../../../core/metadata/holder-commands.ts";
 import { formerSince, isInside } from "../../../core/metadata/homes.ts";
 import type { ControlState } from "../../../core/metadata/state.ts";
+import { InputError } from "../../../kernel/assert.ts";
+import type { NodeId } from "../../../kernel/ids.ts";
 import type { ConflictChange } from "../../../replica/api.ts";
 import { PeriodicTask } from "../../../runtime/async/periodic-task.ts";
 import { closeAll } from "../../../storage/close-all.ts";

@@ -1,6 +1,6 @@
 import type { VersionVector } from "../../../../crdt/index.ts";
-import type { NodeId } from "../../../core/kernel/ids.ts";
 import { holdersTag } from "../../../core/metadata/quorum-overlap.ts";
+import type { NodeId } from "../../../kernel/ids.ts";
 import type { Replica } from "../../../replica/replica.ts";
 import type { Clock } from "../../../runtime/env/env.ts";
 

@@ -1,10 +1,10 @@
 import { AbsentValues, SIDES, VersionVector } from "../../../../crdt/index.ts";
-import { InputError, present } from "../../../core/kernel/assert.ts";
-import { utf8 } from "../../../core/kernel/bytes.ts";
-import { markKey } from "../../../core/kernel/device-mark-keys.ts";
-import { requireFeature } from "../../../core/kernel/features.ts";
-import { fnv1a } from "../../../core/kernel/hashing.ts";
-import { ProblemError } from "../../../core/kernel/problem-error.ts";
+import { InputError, present } from "../../../kernel/assert.ts";
+import { utf8 } from "../../../kernel/bytes.ts";
+import { markKey } from "../../../kernel/device-mark-keys.ts";
+import { requireFeature } from "../../../kernel/features.ts";
+import { fnv1a } from "../../../kernel/hashing.ts";
+import { ProblemError } from "../../../kernel/problem-error.ts";
 import { type ClientWrite, type Receipt, RefusedItem, type WriteResult } from "../../../replica/api.ts";
 import { mustBeReadable } from "../../consistency/readiness.ts";
 import { meetSession, sessionOf } from "../../consistency/session.ts";

@@ -23,7 +23,7 @@ import {
 } from "../../../../crdt/index.ts";
 import type { Policy } from "../../../core/conflicts/policy.ts";
 import { outlives } from "../../../core/conflicts/settled.ts";
-import { toHex } from "../../../core/kernel/bytes.ts";
+import { toHex } from "../../../kernel/bytes.ts";
 import type { ClientWrite } from "../../../replica/api.ts";
 import type { OfflineTerms } from "../seen.ts";
 import { type Ends, type Receiver, whyExpiryDiffers, wouldMissTtl } from "./expiry.ts";

@@ -1,7 +1,7 @@
 import type { Cell, Dot, Row } from "../../../../crdt/index.ts";
 import { BRINGS_VALUES, dotKey, samePath } from "../../../../crdt/index.ts";
 import type { Policy } from "../../../core/conflicts/policy.ts";
-import type { ActorId } from "../../../core/kernel/ids.ts";
+import type { ActorId } from "../../../kernel/ids.ts";
 import { type ClientWrite, hasSeen, type ReadResult } from "../../../replica/api.ts";
 import type { Doubt, OfflineTerms, Seen } from "../seen.ts";
 import { type Rewrite, rewriteOf } from "./rewritten-values.ts";

@@ -17,8 +17,8 @@ import {
   startsWith,
   type VersionVector,
 } from "../../../../crdt/index.ts";
-import { InputError } from "../../../core/kernel/assert.ts";
-import { hasFeature } from "../../../core/kernel/features.ts";
+import { InputError } from "../../../kernel/assert.ts";
+import { hasFeature } from "../../../kernel/features.ts";
 import type { ClientWrite } from "../../../replica/api.ts";
 import type { LocalShard } from "../../local-shard.ts";
 import { elementFrom } from "../../values/values.ts";

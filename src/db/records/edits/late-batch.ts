@@ -1,4 +1,4 @@
-import { ProblemError } from "../../../core/kernel/problem-error.ts";
+import { ProblemError } from "../../../kernel/problem-error.ts";
 import { BOUND_MS } from "../../consistency/staleness.ts";
 import type { LocalShard } from "../../local-shard.ts";
 import type { EditsOfDevice } from "./types.ts";

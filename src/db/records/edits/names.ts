@@ -10,12 +10,12 @@ import {
 } from "../../../../crdt/index.ts";
 import { provenanceOf } from "../../../core/conflicts/field-provenance.ts";
 import type { Replaced } from "../../../core/conflicts/offline-timestamps.ts";
-import { InputError } from "../../../core/kernel/assert.ts";
-import { fromBase64Url, fromUtf8, toBase64Url, utf8, Writer } from "../../../core/kernel/bytes.ts";
-import { isJsonType } from "../../../core/kernel/content-types.ts";
-import { hasFeature } from "../../../core/kernel/features.ts";
-import { parseActorId } from "../../../core/kernel/ids.ts";
-import { equalMacs } from "../../../core/kernel/mac.ts";
+import { InputError } from "../../../kernel/assert.ts";
+import { fromBase64Url, fromUtf8, toBase64Url, utf8, Writer } from "../../../kernel/bytes.ts";
+import { isJsonType } from "../../../kernel/content-types.ts";
+import { hasFeature } from "../../../kernel/features.ts";
+import { parseActorId } from "../../../kernel/ids.ts";
+import { equalMacs } from "../../../kernel/mac.ts";
 import type { RowKey } from "../../../storage/store.ts";
 import type { LocalShard } from "../../local-shard.ts";
 

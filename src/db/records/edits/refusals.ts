@@ -1,4 +1,4 @@
-import { ProblemError } from "../../../core/kernel/problem-error.ts";
+import { ProblemError } from "../../../kernel/problem-error.ts";
 import type { ExpiryReason } from "./expiry.ts";
 
 // The errors that a device gets for an edit that would not have its intended effect.

@@ -1,7 +1,7 @@
 import type { Cell, Op } from "../../../../crdt/index.ts";
 import type { Policy } from "../../../core/conflicts/policy.ts";
 import { type Known, outlives } from "../../../core/conflicts/settled.ts";
-import { RESTORED } from "../../../core/kernel/restore-reason.ts";
+import { RESTORED } from "../../../kernel/restore-reason.ts";
 
 // Pure: detects values that a restore or a policy rewrote under a new dot. An offline writer's removal or TTL would miss such values.
 

@@ -1,4 +1,4 @@
-import { InputError, present } from "../../../core/kernel/assert.ts";
+import { InputError, present } from "../../../kernel/assert.ts";
 import type { ClientWrite, PartitionSeen, WriteResult } from "../../../replica/api.ts";
 import { RefusedItem } from "../../../replica/api.ts";
 import { durableText } from "../../consistency/durability.ts";

@@ -3,7 +3,7 @@ import { dotKey, isCounted, meets, onlyRemoves, removalsOf, samePath } from "../
 import type { OfflineWrite } from "../../../core/conflicts/offline-timestamps.ts";
 import type { Policy } from "../../../core/conflicts/policy.ts";
 import { isSettled } from "../../../core/conflicts/settled.ts";
-import { type ActorId, nodeOfActor } from "../../../core/kernel/ids.ts";
+import { type ActorId, nodeOfActor } from "../../../kernel/ids.ts";
 import { type ClientWrite, hasSeen, hasUnseenCount } from "../../../replica/api.ts";
 import { isInSyncWithOwners } from "../../consistency/staleness.ts";
 import type { LocalShard } from "../../local-shard.ts";

@@ -1,6 +1,6 @@
 import { leafOf, partitionOf, type Row, slotOf } from "../../../../crdt/index.ts";
-import { markKey } from "../../../core/kernel/device-mark-keys.ts";
-import type { ActorId } from "../../../core/kernel/ids.ts";
+import { markKey } from "../../../kernel/device-mark-keys.ts";
+import type { ActorId } from "../../../kernel/ids.ts";
 import type { ChangedKeys, PartitionSeen } from "../../../replica/api.ts";
 import type { RowKey } from "../../../storage/store.ts";
 import { isCounting, usualLevel } from "../../consistency/levels.ts";

@@ -1,7 +1,7 @@
 import type { Cell, Dot } from "../../../../crdt/index.ts";
 import { dotKey } from "../../../../crdt/index.ts";
-import { utf8 } from "../../../core/kernel/bytes.ts";
-import { fnv1a } from "../../../core/kernel/hashing.ts";
+import { utf8 } from "../../../kernel/bytes.ts";
+import { fnv1a } from "../../../kernel/hashing.ts";
 import { type ClientWrite, hasSeen, type WriteResult } from "../../../replica/api.ts";
 import type { LocalShard } from "../../local-shard.ts";
 import { assignedBy } from "../edits/ages.ts";

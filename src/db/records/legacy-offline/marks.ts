@@ -1,6 +1,6 @@
 import { type Dot, decodeElement, encodeElement, type Row } from "../../../../crdt/index.ts";
-import { InputError } from "../../../core/kernel/assert.ts";
-import { markKey } from "../../../core/kernel/device-mark-keys.ts";
+import { InputError } from "../../../kernel/assert.ts";
+import { markKey } from "../../../kernel/device-mark-keys.ts";
 import type { ClientWrite } from "../../../replica/api.ts";
 import type { Context } from "../../context.ts";
 import type { LocalShard } from "../../local-shard.ts";

@@ -1,4 +1,4 @@
-import { ProblemError } from "../../../core/kernel/problem-error.ts";
+import { ProblemError } from "../../../kernel/problem-error.ts";
 import type { ExpiryReason } from "../edits/expiry.ts";
 import type { Rewrite } from "../edits/rewritten-values.ts";
 import type { Doubt } from "../seen.ts";

@@ -1,6 +1,6 @@
 import { compareDots, compareHlc } from "../../../../crdt/index.ts";
-import { present } from "../../../core/kernel/assert.ts";
-import { ProblemError } from "../../../core/kernel/problem-error.ts";
+import { present } from "../../../kernel/assert.ts";
+import { ProblemError } from "../../../kernel/problem-error.ts";
 import { Unavailable, type WriteResult } from "../../../replica/api.ts";
 import { sleep } from "../../../runtime/async/sleep.ts";
 import type { RowKey } from "../../../storage/store.ts";

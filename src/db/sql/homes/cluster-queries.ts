@@ -1,9 +1,9 @@
 import type { Placement } from "../../../cluster/placement/placement.ts";
-import { InputError } from "../../../core/kernel/assert.ts";
-import type { RuleRanges } from "../../../core/kernel/key-ranges.ts";
 import { homeOf, isInside } from "../../../core/metadata/homes.ts";
 import { type ControlState, nodeIn, sorted } from "../../../core/metadata/state.ts";
 import type { AgreedTable } from "../../../core/metadata/tables.ts";
+import { InputError } from "../../../kernel/assert.ts";
+import type { RuleRanges } from "../../../kernel/key-ranges.ts";
 import { withTimeout } from "../../../runtime/async/timeout.ts";
 import type { Config } from "../../../runtime/config/types.ts";
 import type { Env } from "../../../runtime/env/env.ts";

@@ -1,7 +1,7 @@
 import { z } from "zod";
-import { InputError } from "../../../core/kernel/assert.ts";
-import { EMPTY_BYTES } from "../../../core/kernel/bytes.ts";
-import { ProblemError } from "../../../core/kernel/problem-error.ts";
+import { InputError } from "../../../kernel/assert.ts";
+import { EMPTY_BYTES } from "../../../kernel/bytes.ts";
+import { ProblemError } from "../../../kernel/problem-error.ts";
 import type { Unavailable } from "../../../replica/api.ts";
 import type { Channel, Message } from "../../../runtime/transport/channels.ts";
 import { count, decodeBody, encodeBody, parseBody } from "../../../runtime/transport/frames.ts";

@@ -1,5 +1,5 @@
 import type { HeldShard } from "../../../cluster/placement/shards/held-shard.ts";
-import { InputError } from "../../../core/kernel/assert.ts";
+import { InputError } from "../../../kernel/assert.ts";
 import { Unavailable } from "../../../replica/api.ts";
 import { Mutex } from "../../../storage/mutex.ts";
 import type { KeptTable, StoredVectors, TableSink, Watermark } from "../backend.ts";

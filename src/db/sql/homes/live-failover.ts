@@ -1,4 +1,4 @@
-import { InputError } from "../../../core/kernel/assert.ts";
+import { InputError } from "../../../kernel/assert.ts";
 import { Signal } from "../../../runtime/async/signal.ts";
 import type { Env } from "../../../runtime/env/env.ts";
 import { LinkError } from "../../../runtime/transport/link.ts";

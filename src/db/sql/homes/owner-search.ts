@@ -1,10 +1,10 @@
 import type { ClientLinks } from "../../../cluster/placement/rpc/client-links.ts";
 import type { ReplicaSelector } from "../../../cluster/placement/rpc/replica-selector.ts";
 import { shardAt } from "../../../cluster/placement/shard-map.ts";
-import { InputError } from "../../../core/kernel/assert.ts";
 import { nameOfHome } from "../../../core/metadata/generations.ts";
 import { type Home, homeOf, isInside } from "../../../core/metadata/homes.ts";
 import type { ControlState } from "../../../core/metadata/state.ts";
+import { InputError } from "../../../kernel/assert.ts";
 import { within } from "../../../runtime/async/timeout.ts";
 import type { Env } from "../../../runtime/env/env.ts";
 import { LinkError } from "../../../runtime/transport/link.ts";

@@ -1,8 +1,8 @@
 import { z } from "zod";
 import type { ClientLinks } from "../../../cluster/placement/rpc/client-links.ts";
-import { InputError } from "../../../core/kernel/assert.ts";
-import type { RuleRanges } from "../../../core/kernel/key-ranges.ts";
 import { columnSchema } from "../../../core/metadata/tables.ts";
+import { InputError } from "../../../kernel/assert.ts";
+import type { RuleRanges } from "../../../kernel/key-ranges.ts";
 import { Unavailable } from "../../../replica/api.ts";
 import type { Channel, Message } from "../../../runtime/transport/channels.ts";
 import { count, encodeBody } from "../../../runtime/transport/frames.ts";

@@ -1,7 +1,7 @@
 import { holdersOf, type Shard } from "../../../cluster/placement/shard-map.ts";
 import type { Shards } from "../../../cluster/placement/shards/shards.ts";
-import { assertNever } from "../../../core/kernel/assert.ts";
 import type { ControlState } from "../../../core/metadata/state.ts";
+import { assertNever } from "../../../kernel/assert.ts";
 import { withTimeout } from "../../../runtime/async/timeout.ts";
 import type { Env, Timer } from "../../../runtime/env/env.ts";
 import { FeedFailover } from "../../router/feed-failover.ts";

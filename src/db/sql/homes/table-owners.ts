@@ -1,9 +1,9 @@
-import { compareText, utf8 } from "../../../core/kernel/bytes.ts";
-import { fnv1a } from "../../../core/kernel/hashing.ts";
 import { nameOfHome } from "../../../core/metadata/generations.ts";
 import { type Home, homeOf } from "../../../core/metadata/homes.ts";
 import type { Member } from "../../../core/metadata/schemas.ts";
 import type { ControlState } from "../../../core/metadata/state.ts";
+import { compareText, utf8 } from "../../../kernel/bytes.ts";
+import { fnv1a } from "../../../kernel/hashing.ts";
 import type { KeptTable } from "../backend.ts";
 
 // Pure: the placement of materialized tables, which says which nodes store the tables of a home.

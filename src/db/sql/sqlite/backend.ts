@@ -1,4 +1,4 @@
-import { sizesOf } from "../../../core/kernel/memory-sizes.ts";
+import { sizesOf } from "../../../kernel/memory-sizes.ts";
 import type { Env } from "../../../runtime/env/env.ts";
 import type { QueryBackend } from "../backend.ts";
 import { QueryProcess } from "./engine.ts";

@@ -1,8 +1,8 @@
 import { type ChildProcess, fork } from "node:child_process";
 import { extname } from "node:path";
 import { fileURLToPath } from "node:url";
-import { InputError } from "../../../core/kernel/assert.ts";
-import { sizesOf } from "../../../core/kernel/memory-sizes.ts";
+import { InputError } from "../../../kernel/assert.ts";
+import { sizesOf } from "../../../kernel/memory-sizes.ts";
 import { HIDDEN_CHILD } from "../../../platform.ts";
 import type { Env, Timer } from "../../../runtime/env/env.ts";
 import type { QueryResult, SqlValue } from "../api.ts";

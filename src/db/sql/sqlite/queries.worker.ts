@@ -1,6 +1,6 @@
 import { createHash } from "node:crypto";
 import { setPriority } from "node:os";
-import type { RuleRange } from "../../../core/kernel/key-ranges.ts";
+import type { RuleRange } from "../../../kernel/key-ranges.ts";
 import { canRemoveOpenFiles } from "../../../platform.ts";
 import { releaseMemoryWhenQuiet } from "../../../runtime/env/real/release-memory.ts";
 import { reportCrashesWithSourceLines } from "../../../source-lines.ts";

@@ -1,6 +1,6 @@
-import { toHex, utf8 } from "../../../core/kernel/bytes.ts";
-import type { RuleRange } from "../../../core/kernel/key-ranges.ts";
-import { sizesOf } from "../../../core/kernel/memory-sizes.ts";
+import { toHex, utf8 } from "../../../kernel/bytes.ts";
+import type { RuleRange } from "../../../kernel/key-ranges.ts";
+import { sizesOf } from "../../../kernel/memory-sizes.ts";
 import { type QueryFile, sqlEngine } from "../../../storage/sqlite/engines.ts";
 import type { ResultColumn, SqlValue } from "../api.ts";
 import type { BoundValue } from "../statement.ts";

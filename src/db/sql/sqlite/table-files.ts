@@ -1,6 +1,6 @@
 import { mkdir, readdir, readFile } from "node:fs/promises";
 import { basename, join } from "node:path";
-import { sizesOf } from "../../../core/kernel/memory-sizes.ts";
+import { sizesOf } from "../../../kernel/memory-sizes.ts";
 import { isFileInUse, removeFile } from "../../../platform.ts";
 import type { Env } from "../../../runtime/env/env.ts";
 import { Mutex } from "../../../storage/mutex.ts";

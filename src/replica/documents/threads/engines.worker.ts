@@ -1,5 +1,5 @@
 import { parentPort } from "node:worker_threads";
-import { InputError, present } from "../../../core/kernel/assert.ts";
+import { InputError, present } from "../../../kernel/assert.ts";
 import { sha256 } from "../../../runtime/env/real/env.ts";
 import { releaseMemoryWhenQuiet } from "../../../runtime/env/real/release-memory.ts";
 import type { EngineName, OpenDocument, PastEdit } from "../engine.ts";

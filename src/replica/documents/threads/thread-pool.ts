@@ -1,4 +1,4 @@
-import { sizesOf } from "../../../core/kernel/memory-sizes.ts";
+import { sizesOf } from "../../../kernel/memory-sizes.ts";
 import type { Env } from "../../../runtime/env/env.ts";
 import type { Engine, EngineName, OpenDocument } from "../engine.ts";
 import { type Engines, engineOf } from "../engines.ts";

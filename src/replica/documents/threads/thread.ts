@@ -1,6 +1,6 @@
 import { extname } from "node:path";
 import { Worker } from "node:worker_threads";
-import { InputError, InternalError } from "../../../core/kernel/assert.ts";
+import { InputError, InternalError } from "../../../kernel/assert.ts";
 import type { Env, Timer } from "../../../runtime/env/env.ts";
 import { Unavailable } from "../../api.ts";
 import type { EngineReply, Job } from "./engines.worker.ts";

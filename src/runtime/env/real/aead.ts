@@ -1,8 +1,8 @@
 import { type CipherGCMTypes, createCipheriv, createDecipheriv } from "node:crypto";
-import type { Aead } from "../../../core/kernel/aead.ts";
-import { concatBytes } from "../../../core/kernel/bytes.ts";
+import type { Aead } from "../../../kernel/aead.ts";
+import { concatBytes } from "../../../kernel/bytes.ts";
 
-// The real implementation of authenticated encryption (core/kernel/aead.ts).
+// The real implementation of authenticated encryption (kernel/aead.ts).
 
 const NONCE_BYTES = 12;
 const TAG_BYTES = 16;

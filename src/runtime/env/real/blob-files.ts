@@ -1,8 +1,8 @@
 import { fstatSync } from "node:fs";
 import { open, readdir, rm, stat, statfs } from "node:fs/promises";
 import { dirname, join } from "node:path";
-import { assert } from "../../../core/kernel/assert.ts";
-import { fromUtf8, utf8 } from "../../../core/kernel/bytes.ts";
+import { assert } from "../../../kernel/assert.ts";
+import { fromUtf8, utf8 } from "../../../kernel/bytes.ts";
 import { BLOB_NAME, BlobError, type BlobStore } from "../../../storage/blobs/blob-store.ts";
 import { DiskSpace } from "../../../storage/disk-space.ts";
 import { directoryTarget } from "./backup-targets/directory.ts";

@@ -1,6 +1,6 @@
 import { promisify } from "node:util";
 import { brotliCompress, brotliDecompress, constants, crc32, deflateRawSync } from "node:zlib";
-import { InputError } from "../../../core/kernel/assert.ts";
+import { InputError } from "../../../kernel/assert.ts";
 import type { Compression, Gzip } from "../env.ts";
 
 // The real compressor for traffic between regions.

@@ -1,6 +1,6 @@
 import { crc32 } from "node:zlib";
-import { bigEndian } from "../../../core/kernel/binary-cursor.ts";
-import { concatBytes } from "../../../core/kernel/bytes.ts";
+import { bigEndian } from "../../../kernel/binary-cursor.ts";
+import { concatBytes } from "../../../kernel/bytes.ts";
 import type { Hasher } from "../cryptography.ts";
 
 // The checksums that S3 clients send: CRC32, CRC32C and CRC64/NVME. Node provides only CRC32.

@@ -2,7 +2,7 @@ import { createSocket, type Socket } from "node:dgram";
 import { type LookupOneOptions, lookup } from "node:dns";
 import { once } from "node:events";
 import { isIP } from "node:net";
-import { assert } from "../../../core/kernel/assert.ts";
+import { assert } from "../../../kernel/assert.ts";
 import type { Address, DatagramSocket, Log } from "../env.ts";
 import { bindError, isPort, localAddress, plainBytes, unmapped } from "./node-types.ts";
 

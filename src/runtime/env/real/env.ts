@@ -1,10 +1,10 @@
 import { hash, randomBytes } from "node:crypto";
 import { open } from "node:fs/promises";
 import { join } from "node:path";
-import { assert } from "../../../core/kernel/assert.ts";
-import type { MemorySizes } from "../../../core/kernel/memory-sizes.ts";
-import type { Rng } from "../../../core/kernel/rng.ts";
-import { seededRng } from "../../../core/kernel/rng.ts";
+import { assert } from "../../../kernel/assert.ts";
+import type { MemorySizes } from "../../../kernel/memory-sizes.ts";
+import type { Rng } from "../../../kernel/rng.ts";
+import { seededRng } from "../../../kernel/rng.ts";
 import type { CertificateFiles, Clock, Disk, Env, Log, StreamUse, Timer, Timers } from "../env.ts";
 import { makeAead } from "./aead.ts";
 import { realArchives } from "./backup-targets/targets.ts";

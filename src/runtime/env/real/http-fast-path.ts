@@ -1,7 +1,7 @@
 import { writeSync } from "node:fs";
 import { STATUS_CODES } from "node:http";
 import type { Socket } from "node:net";
-import { InternalError } from "../../../core/kernel/assert.ts";
+import { InternalError } from "../../../kernel/assert.ts";
 import type { BufferedHandler, BufferedRequest, BufferedResponse, Connection, HttpLimits } from "../env.ts";
 import { FastPathParser, type RequestLayout, requestAt } from "./llhttp.ts";
 import { withSharedReadBuffer } from "./shared-read-buffer.ts";

@@ -1,6 +1,6 @@
 import llhttpWasm from "undici/lib/llhttp/llhttp-wasm.js";
-import { copyBytes } from "../../../core/kernel/bytes.ts";
-import { memoizeLast } from "../../../core/kernel/memoize-last.ts";
+import { copyBytes } from "../../../kernel/bytes.ts";
+import { memoizeLast } from "../../../kernel/memoize-last.ts";
 import type { BufferedRequest, HeaderView } from "../env.ts";
 import { CHUNK_BYTES_MAX } from "./shared-read-buffer.ts";
 

@@ -1,6 +1,6 @@
 import { totalmem } from "node:os";
 import { getHeapStatistics } from "node:v8";
-import { type Memory, type MemoryLimit, memorySizes } from "../../../core/kernel/memory-sizes.ts";
+import { type Memory, type MemoryLimit, memorySizes } from "../../../kernel/memory-sizes.ts";
 
 // Finds out how much memory this process may use.
 

@@ -1,5 +1,5 @@
 import type { AddressInfo, Socket } from "node:net";
-import { InputError, InternalError } from "../../../core/kernel/assert.ts";
+import { InputError, InternalError } from "../../../kernel/assert.ts";
 import { type Address, formatAddress } from "../env.ts";
 
 // Converts Node's buffers, addresses and errors to the Env's types, so that none of Node's leak out.

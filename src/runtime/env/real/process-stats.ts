@@ -1,7 +1,7 @@
 import { constants, open, readdir, readFile } from "node:fs/promises";
 import { join } from "node:path";
 import { monitorEventLoopDelay, performance } from "node:perf_hooks";
-import { Histogram } from "../../../core/kernel/histogram.ts";
+import { Histogram } from "../../../kernel/histogram.ts";
 import type { ProcessFigures } from "../env.ts";
 import type { LogOutput } from "./log-output.ts";
 

@@ -2,7 +2,7 @@ import { once } from "node:events";
 import { connect, createServer, type Server, type Socket } from "node:net";
 import { connect as connectSecurely, createServer as createSecureServer, TLSSocket } from "node:tls";
 import { promisify } from "node:util";
-import { assert } from "../../../core/kernel/assert.ts";
+import { assert } from "../../../kernel/assert.ts";
 import { type Address, formatAddress, type Listener, type Log, type Stream, type StreamHandlers } from "../env.ts";
 import { attemptsWithin } from "./address-attempts.ts";
 import { detectTls } from "./https.ts";

@@ -3,7 +3,7 @@ import { readFileSync } from "node:fs";
 import { readFile } from "node:fs/promises";
 import type { Socket } from "node:net";
 import type { SecureContextOptions, TLSSocket, TlsOptions } from "node:tls";
-import { InputError } from "../../../core/kernel/assert.ts";
+import { InputError } from "../../../kernel/assert.ts";
 import type { CertificateFiles, ClientCertificate, Log, OwnCertificates } from "../env.ts";
 
 // TLS credentials with hot reload, and the identity of a peer from its certificate.

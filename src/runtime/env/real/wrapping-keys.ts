@@ -2,8 +2,8 @@ import { exec } from "node:child_process";
 import { constants } from "node:fs";
 import { type FileHandle, open } from "node:fs/promises";
 import { promisify } from "node:util";
-import { parseAesKey } from "../../../core/kernel/aead.ts";
-import { encodingOf, withoutBom } from "../../../core/kernel/text-encoding.ts";
+import { parseAesKey } from "../../../kernel/aead.ts";
+import { encodingOf, withoutBom } from "../../../kernel/text-encoding.ts";
 import { HIDDEN_CHILD } from "../../../platform.ts";
 import type { WrappingKeys } from "../env.ts";
 

@@ -1,6 +1,6 @@
 import { Packr } from "msgpackr";
-import { EMPTY_BYTES } from "../../../core/kernel/bytes.ts";
-import type { ActorId } from "../../../core/kernel/ids.ts";
+import { EMPTY_BYTES } from "../../../kernel/bytes.ts";
+import type { ActorId } from "../../../kernel/ids.ts";
 import type { Commit, RowKey } from "../../store.ts";
 import { type ActorNumbers, recordBytesMax, spansOf, VECTOR_BYTES, writeRecords, writeVectors } from "../log-codec.ts";
 

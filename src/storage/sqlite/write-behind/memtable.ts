@@ -1,5 +1,5 @@
-import { assert } from "../../../core/kernel/assert.ts";
-import type { ActorId } from "../../../core/kernel/ids.ts";
+import { assert } from "../../../kernel/assert.ts";
+import type { ActorId } from "../../../kernel/ids.ts";
 import { nameOfKey } from "../../check-commit.ts";
 import type { LogRecord, RowKey, SlotRange } from "../../store.ts";
 import { hashOfKey, type KeyHash } from "../key-hash.ts";

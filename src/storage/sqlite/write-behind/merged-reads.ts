@@ -1,4 +1,4 @@
-import { utf8Length } from "../../../core/kernel/bytes.ts";
+import { utf8Length } from "../../../kernel/bytes.ts";
 import { nameOfKey } from "../../check-commit.ts";
 import { compareSlots, compareUtf8 } from "../../key-order.ts";
 import type { KeyRange, RowKey, RowRead, SlotPage, SlotPlace, SlotRange } from "../../store.ts";

@@ -1,4 +1,4 @@
-import { Reader } from "../../../core/kernel/bytes.ts";
+import { Reader } from "../../../kernel/bytes.ts";
 import { CHECKSUM_BYTES, verifiedBody, verifiedBodyOrThrow } from "../../checksum.ts";
 import { type Commit, commitOf, type StoredRow } from "../../store.ts";
 import type { Connection } from "../connection.ts";

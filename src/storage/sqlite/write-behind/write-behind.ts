@@ -1,4 +1,4 @@
-import type { ActorId } from "../../../core/kernel/ids.ts";
+import type { ActorId } from "../../../kernel/ids.ts";
 import type { HighWater } from "../../check-commit.ts";
 import { type Commit, DiskFullError, withoutPackedEntries } from "../../store.ts";
 import { type CommitLog, LogUnavailableError } from "../commit-log/commit-log.ts";

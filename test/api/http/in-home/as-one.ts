@@ -1,4 +1,4 @@
-import { present } from "../../../../src/core/kernel/assert.ts";
+import { present } from "../../../../src/kernel/assert.ts";
 
 // Tests look into their node's replica, and plant faults there. In a home they get one object that stands for all shards.
 

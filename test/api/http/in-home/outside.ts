@@ -5,9 +5,9 @@ import { ShardRpc, type ShardRpcOptions } from "../../../../src/cluster/placemen
 import { shardAt, shardOfKey } from "../../../../src/cluster/placement/shard-map.ts";
 import type { HeldShard } from "../../../../src/cluster/placement/shards/held-shard.ts";
 import { ShardLoad } from "../../../../src/cluster/placement/shards/shard-load.ts";
-import { InputError, present } from "../../../../src/core/kernel/assert.ts";
 import type { Home } from "../../../../src/core/metadata/homes.ts";
 import type { ControlState } from "../../../../src/core/metadata/state.ts";
+import { InputError, present } from "../../../../src/kernel/assert.ts";
 import type { ReplicaApi } from "../../../../src/replica/api.ts";
 import { Documents } from "../../../../src/replica/documents/documents.ts";
 import { Hub } from "../../../../src/replica/documents/hub.ts";

@@ -6,7 +6,7 @@ import { type NamedTransfer, namedTransfer } from "../../../../src/cluster/place
 import type { Transfer } from "../../../../src/cluster/placement/balancer/planned-layout.ts";
 import { stepsOf } from "../../../../src/cluster/placement/balancer/schedule.ts";
 import { Utilization } from "../../../../src/cluster/placement/load/utilization.ts";
-import { seededRng } from "../../../../src/core/kernel/rng.ts";
+import { seededRng } from "../../../../src/kernel/rng.ts";
 import { seedsFor } from "../../../seed.ts";
 import { GIB, MINUTE_MS, specs, Table } from "./table.ts";
 

@@ -1,6 +1,6 @@
 import { expect, it } from "vitest";
 import { allShards } from "../../../../src/cluster/placement/shard-map.ts";
-import { present } from "../../../../src/core/kernel/assert.ts";
+import { present } from "../../../../src/kernel/assert.ts";
 import type { SimCluster } from "../../../sim/cluster.ts";
 import {
   heldAt,

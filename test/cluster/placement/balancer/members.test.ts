@@ -1,6 +1,6 @@
 import { expect, it } from "vitest";
 import { rebalance } from "../../../../src/api/http/placement/schemas.ts";
-import { present } from "../../../../src/core/kernel/assert.ts";
+import { present } from "../../../../src/kernel/assert.ts";
 import type { Env } from "../../../../src/runtime/env/env.ts";
 import type { SimCluster } from "../../../sim/cluster.ts";
 import { foldersAt, newestState, nodesIn, setHome, settled } from "../../../sim/homes.ts";

@@ -4,9 +4,9 @@ import { fairShares } from "../../../../src/cluster/placement/balancer/fair-shar
 import { plan } from "../../../../src/cluster/placement/balancer/planner.ts";
 import { progressOf } from "../../../../src/cluster/placement/balancer/progress.ts";
 import type { Shard } from "../../../../src/cluster/placement/shard-map.ts";
-import { present } from "../../../../src/core/kernel/assert.ts";
 import { encodeState } from "../../../../src/core/metadata/codec.ts";
 import { SHARDS_OF_NODE_MAX } from "../../../../src/core/metadata/homes.ts";
+import { present } from "../../../../src/kernel/assert.ts";
 import { hashOfText } from "../../../core/metadata/cluster.ts";
 import { GIB, MINUTE_MS, type Spec, specs, Table } from "./table.ts";
 

@@ -1,8 +1,8 @@
 import { expect } from "vitest";
 import { LAN } from "../../../../gossip/swim/profile.ts";
 import { type Plan, plan } from "../../../../src/cluster/placement/balancer/planner.ts";
-import { present } from "../../../../src/core/kernel/assert.ts";
 import { sorted } from "../../../../src/core/metadata/state.ts";
+import { present } from "../../../../src/kernel/assert.ts";
 import type { Config } from "../../../../src/runtime/config/types.ts";
 import type { Env, Stream } from "../../../../src/runtime/env/env.ts";
 import type { SimCluster, SimClusterOptions } from "../../../sim/cluster.ts";

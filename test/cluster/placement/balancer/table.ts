@@ -8,14 +8,14 @@ import {
 import { type Plan, plan, requestedIn } from "../../../../src/cluster/placement/balancer/planner.ts";
 import { schedule, stepsOf } from "../../../../src/cluster/placement/balancer/schedule.ts";
 import { allShards, holdersOf, type Shard } from "../../../../src/cluster/placement/shard-map.ts";
-import { present } from "../../../../src/core/kernel/assert.ts";
-import { LEVEL_KNOWN } from "../../../../src/core/kernel/features.ts";
 import { apply } from "../../../../src/core/metadata/apply.ts";
 import { decodeCommand, decodeState, encodeCommand, encodeState } from "../../../../src/core/metadata/codec.ts";
 import type { Command, Kind } from "../../../../src/core/metadata/commands.ts";
 import { type Holders, type HomeSettings, nodesOf, shardsByNode } from "../../../../src/core/metadata/homes.ts";
 import type { NewMember } from "../../../../src/core/metadata/schemas.ts";
 import type { ControlState } from "../../../../src/core/metadata/state.ts";
+import { present } from "../../../../src/kernel/assert.ts";
+import { LEVEL_KNOWN } from "../../../../src/kernel/features.ts";
 import { type Fields, FOUNDING, foundersOf, hashOfText } from "../../../core/metadata/cluster.ts";
 
 export const GIB = 2 ** 30;

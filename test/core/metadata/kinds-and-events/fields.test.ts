@@ -7,7 +7,6 @@ import { restoredState } from "../../../../src/cluster/backup/restore/configurat
 import { withHomesOf } from "../../../../src/cluster/backup/restore/homes.ts";
 import { foundingOf } from "../../../../src/cluster/control-plane/init-cluster.ts";
 import { allShards } from "../../../../src/cluster/placement/shard-map.ts";
-import { present } from "../../../../src/core/kernel/assert.ts";
 import { UNFOUNDED } from "../../../../src/core/metadata/apply.ts";
 import { decodeControl, decodeState, encodeControl, encodeState } from "../../../../src/core/metadata/codec.ts";
 import { dropBucket, endDrop } from "../../../../src/core/metadata/drop-commands.ts";
@@ -17,6 +16,7 @@ import type { AccessRole } from "../../../../src/core/metadata/schemas.ts";
 import { SETTING_COMMANDS } from "../../../../src/core/metadata/setting-commands.ts";
 import type { ControlState } from "../../../../src/core/metadata/state.ts";
 import { ControlMachine } from "../../../../src/core/metadata/state-machine.ts";
+import { present } from "../../../../src/kernel/assert.ts";
 import { EVENT_NAMES, type EventName } from "./cells.ts";
 import { FIELDS } from "./fields.ts";
 import { FULL_STATE } from "./full-state.ts";

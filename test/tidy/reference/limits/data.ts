@@ -12,8 +12,6 @@ import * as balancerSchedule from "../../../../src/cluster/placement/balancer/sc
 import * as bucketMoves from "../../../../src/cluster/placement/migration/bucket-moves.ts";
 import * as fieldProvenance from "../../../../src/core/conflicts/field-provenance.ts";
 import * as jsonText from "../../../../src/core/conflicts/json-text.ts";
-import * as features from "../../../../src/core/kernel/features.ts";
-import * as memorySizes from "../../../../src/core/kernel/memory-sizes.ts";
 import * as drops from "../../../../src/core/metadata/drops.ts";
 import * as homes from "../../../../src/core/metadata/homes.ts";
 import * as moves from "../../../../src/core/metadata/moves.ts";
@@ -35,6 +33,8 @@ import * as requestLimits from "../../../../src/db/request-limits.ts";
 import * as tokensTokens from "../../../../src/db/tokens/tokens.ts";
 import * as valuesJson from "../../../../src/db/values/json.ts";
 import * as ttl from "../../../../src/db/values/ttl.ts";
+import * as features from "../../../../src/kernel/features.ts";
+import * as memorySizes from "../../../../src/kernel/memory-sizes.ts";
 import * as hold from "../../../../src/replica/escrow/hold.ts";
 import * as shareDemand from "../../../../src/replica/escrow/share-demand.ts";
 import * as shareExchange from "../../../../src/replica/escrow/share-exchange.ts";

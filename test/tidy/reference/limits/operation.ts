@@ -13,7 +13,6 @@ import * as createSchedule from "../../../../src/cluster/backup/create/schedule.
 import * as shardBackups from "../../../../src/cluster/backup/create/shard-backups.ts";
 import * as groupCompleteness from "../../../../src/cluster/control-plane/group-completeness.ts";
 import * as memberLifecycle from "../../../../src/cluster/control-plane/member-lifecycle.ts";
-import * as memorySizes from "../../../../src/core/kernel/memory-sizes.ts";
 import * as defaultKey from "../../../../src/core/metadata/default-key.ts";
 import * as droppedKeys from "../../../../src/core/metadata/dropped-keys.ts";
 import * as followers from "../../../../src/core/metadata/followers.ts";
@@ -26,6 +25,7 @@ import * as metadataTexts from "../../../../src/core/metadata/texts.ts";
 import * as watchFeed from "../../../../src/core/metadata/watch-feed.ts";
 import * as readers from "../../../../src/db/changes/readers.ts";
 import * as eventQueue from "../../../../src/db/event-queue.ts";
+import * as memorySizes from "../../../../src/kernel/memory-sizes.ts";
 import * as gossipState from "../../../../src/node/gossip-state.ts";
 import * as resync from "../../../../src/replica/chunks/resync.ts";
 import * as ackRequests from "../../../../src/replica/relay/ack-requests.ts";

@@ -3,7 +3,7 @@ import {
   MEMORY_BYTES_MIN,
   type MemorySizes,
   memorySizes,
-} from "../../../../src/core/kernel/memory-sizes.ts";
+} from "../../../../src/kernel/memory-sizes.ts";
 import { THRESHOLDS } from "../../../../src/replica/limits/disk-space.ts";
 import { SETTINGS, type SettingName } from "../../../../src/runtime/config/settings.ts";
 import { bytes, percent } from "./format.ts";

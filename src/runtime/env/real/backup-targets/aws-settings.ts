@@ -1,4 +1,4 @@
-import { InputError } from "../../../../core/kernel/assert.ts";
+import { InputError } from "../../../../kernel/assert.ts";
 import type { S3Keys } from "./s3-signature.ts";
 
 // Resolves the credentials, region and endpoint of S3 from the variables and files that AWS' own tools read ("AWS SDKs and Tools

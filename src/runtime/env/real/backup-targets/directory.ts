@@ -2,7 +2,7 @@ import { randomUUID } from "node:crypto";
 import type { Dirent } from "node:fs";
 import { mkdir, open, readdir, readFile, rm, stat } from "node:fs/promises";
 import { dirname, join, resolve } from "node:path";
-import { assert } from "../../../../core/kernel/assert.ts";
+import { assert } from "../../../../kernel/assert.ts";
 import { removeFile, renamePath, syncDirectory } from "../../../../platform.ts";
 import { type Target, TargetError } from "../../backup-target.ts";
 

@@ -2,7 +2,7 @@ import { EventEmitter } from "node:events";
 import { extname } from "node:path";
 import type { SecureContextOptions } from "node:tls";
 import { Worker } from "node:worker_threads";
-import { InternalError } from "../../../../core/kernel/assert.ts";
+import { InternalError } from "../../../../kernel/assert.ts";
 import { type Address, formatAddress, type HttpLimits } from "../../env.ts";
 import { bindError } from "../node-types.ts";
 import { BatchReader, BatchWriter, EVENT } from "./batches.ts";

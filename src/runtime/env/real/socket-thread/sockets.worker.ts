@@ -1,7 +1,7 @@
 import { createServer, type Server, type Socket } from "node:net";
 import { createServer as createTlsServer, TLSSocket, type TlsOptions, Server as TlsServer } from "node:tls";
 import { parentPort, workerData } from "node:worker_threads";
-import { present } from "../../../../core/kernel/assert.ts";
+import { present } from "../../../../kernel/assert.ts";
 import type { Address } from "../../env.ts";
 import { detectTls } from "../https.ts";
 import { FastPathParser } from "../llhttp.ts";

@@ -1,13 +1,13 @@
 import { readFileSync } from "node:fs";
 import { expect, test } from "vitest";
-import { memoryVariable } from "../../../src/cli/demo/dev-memory.ts";
-import { MemoryBudget } from "../../../src/cluster/placement/shards/memory-budget.ts";
-import { type MemorySizes, memorySizes, sizesOf } from "../../../src/core/kernel/memory-sizes.ts";
-import { RequestMemory } from "../../../src/db/request-budget.ts";
-import { configOfNode } from "../../../src/runtime/config/config.ts";
-import type { Config } from "../../../src/runtime/config/types.ts";
-import { memoryLimit } from "../../../src/runtime/env/real/memory-limit.ts";
-import { settingsOf } from "../../runtime/config/settings-of.ts";
+import { memoryVariable } from "../../src/cli/demo/dev-memory.ts";
+import { MemoryBudget } from "../../src/cluster/placement/shards/memory-budget.ts";
+import { RequestMemory } from "../../src/db/request-budget.ts";
+import { type MemorySizes, memorySizes, sizesOf } from "../../src/kernel/memory-sizes.ts";
+import { configOfNode } from "../../src/runtime/config/config.ts";
+import type { Config } from "../../src/runtime/config/types.ts";
+import { memoryLimit } from "../../src/runtime/env/real/memory-limit.ts";
+import { settingsOf } from "../runtime/config/settings-of.ts";
 
 const MIB = 2 ** 20;
 const GIB = 2 ** 30;
@@ -25,7 +25,7 @@ test("the setting overrides the cgroup's limit, which counts only if the machine
 });
 
 test("the plan for 256 MiB adds up, and names the sizes that are derived", () => {
-  const source = readFileSync(new URL("../../../src/core/kernel/memory-sizes.ts", import.meta.url), "utf8");
+  const source = readFileSync(new URL("../../src/kernel/memory-sizes.ts", import.meta.url), "utf8");
   const rows = [...source.matchAll(/^\/\/ +(\d+) MiB {2}(\w+)/gm)];
   expect(rows.reduce((sum, [, mib]) => sum + Number(mib), 0)).toBe(256);
   const s = SMALL;

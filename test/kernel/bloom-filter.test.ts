@@ -1,6 +1,6 @@
 import { expect, it } from "vitest";
-import { BloomFilter } from "../../../src/core/kernel/bloom-filter.ts";
-import { seededRng } from "../../../src/core/kernel/rng.ts";
+import { BloomFilter } from "../../src/kernel/bloom-filter.ts";
+import { seededRng } from "../../src/kernel/rng.ts";
 
 function itemsOf(seed: number, count: number): [block: number, bits: number][] {
   const rng = seededRng(seed);

@@ -1,6 +1,6 @@
 import * as fc from "fast-check";
 import { expect, it } from "vitest";
-import { toBase64, toBase64Url, toHex } from "../../../src/core/kernel/bytes.ts";
+import { toBase64, toBase64Url, toHex } from "../../src/kernel/bytes.ts";
 
 it("hex and base64 are those of Node, for short and long values", async () => {
   await fc.assert(
