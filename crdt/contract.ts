@@ -25,8 +25,6 @@ export interface SlotView {
   /** All live cells of the slot on this node. */
   readonly live: readonly SeenCell[];
   readonly actor: ActorId;
-  /** The feature level of the cluster. A type writes nothing that a member of this level can't read. */
-  readonly featureLevel: number;
 }
 
 /** A live cell, or a new one from an earlier operation of the same request. A new cell has no dot yet. */

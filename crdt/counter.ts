@@ -1,6 +1,5 @@
 import { present } from "../src/kernel/assert.ts";
 import { compareText } from "../src/kernel/bytes.ts";
-import { hasFeature } from "../src/kernel/features.ts";
 import { type ActorId, nodeOfActor, startOfActor } from "../src/kernel/ids.ts";
 import type { Content, CounterContent, ResetContent, RunSums } from "./content.ts";
 import type { CrdtType, Plan, SeenCell, SlotView } from "./contract.ts";
@@ -156,9 +155,8 @@ function planIncrement({ by, apart, repeats }: CountOp, slot: SlotView): Plan {
   return { adds: [...past.adds, content], removes: [...past.removes, ...replaced] };
 }
 
-/** Moves the sums of this node's earlier runs into one dot of this run, unless some member couldn't read that. A fold
- *  keeps its own dot. */
-function planPast({ live, actor, featureLevel }: SlotView): Plan {
+/** Moves the sums of this node's earlier runs into one dot of this run. A fold keeps its own dot. */
+function planPast({ live, actor }: SlotView): Plan {
   const earlier = live.filter(
     ({ dot, content }) =>
       dot &&
@@ -166,7 +164,7 @@ function planPast({ live, actor, featureLevel }: SlotView): Plan {
       isEarlierRun(dot.actor, actor) &&
       !foldIn(content),
   );
-  if (!hasFeature({ featureLevel }, "pastSums") || earlier.length === 0) return { adds: [], removes: [] };
+  if (earlier.length === 0) return { adds: [], removes: [] };
   const own = live.filter(
     ({ dot, content }) => content.kind === "past" && (dot === null || dot.actor === actor) && !foldIn(content),
   );
@@ -174,13 +172,11 @@ function planPast({ live, actor, featureLevel }: SlotView): Plan {
   return { adds: runs.length > 0 ? [{ kind: "past", runs }] : [], removes: [...earlier, ...own] };
 }
 
-/** The contents that restore removed sums. If all members can read `past` values, the sums keep the names of their
- *  runs. Sums that are restored twice, or on two nodes at once, are then counted only once. */
-export function countedAgain(cells: readonly SeenCell[], featureLevel: number): Content[] {
+/** The contents that restore removed sums. The sums keep the names of their runs, so sums that are restored
+ *  twice, or on two nodes at once, are counted only once. */
+export function countedAgain(cells: readonly SeenCell[]): Content[] {
   const runs = toKeep(runsOf(cells, null));
-  if (hasFeature({ featureLevel }, "pastSums") && runs.length > 0) return [{ kind: "past", runs }];
-  const sum = (of: keyof Sums): bigint => runs.reduce((total, run) => total + run[of] - run.cancelled[of], 0n);
-  return [{ kind: "counter", base: 0, plus: sum("plus"), minus: sum("minus"), cancelled: ZERO }];
+  return [runs.length > 0 ? { kind: "past", runs } : { kind: "counter", base: 0, ...ZERO, cancelled: ZERO }];
 }
 
 function isEarlierRun(run: ActorId, of: ActorId): boolean {
@@ -209,7 +205,7 @@ export function inOrder(a: SeenSums, b: SeenSums): number {
 
 function planReset(
   { leavesDot }: ResetOp,
-  { seen, live, actor, featureLevel }: SlotView,
+  { seen, live, actor }: SlotView,
 ): { adds: ResetContent[]; removes: SeenCell[] } {
   const sums = new Map<string, SeenSums>();
   const note = ({ actor: run, base, plus, minus }: SeenSums): void => {
@@ -230,7 +226,7 @@ function planReset(
   }
   const fold = foldAmong(live);
   const sorted = [...sums.values()].filter((name) => !isBefore(name, fold)).sort(inOrder);
-  if (sorted.length > 0 && hasFeature({ featureLevel }, "dependentResets") && live.some(holdsSums))
+  if (sorted.length > 0 && live.some(holdsSums))
     return { adds: [{ kind: "reset", seen: sorted, needsSums: true }], removes };
   return {
     adds: sorted.length > 0 || leavesDot || seen.some(showsWithoutSums) ? [{ kind: "reset", seen: sorted }] : [],

@@ -1,5 +1,4 @@
 import { InputError } from "../src/kernel/assert.ts";
-import { hasFeature, levelWith } from "../src/kernel/features.ts";
 import { nodeOfActor } from "../src/kernel/ids.ts";
 import type { CrdtType, Plan, SeenCell, SlotView } from "./contract.ts";
 import { type CountOp, MAX_STEP, type Runs, type Unheard } from "./counter.ts";
@@ -128,7 +127,7 @@ function planOp(op: BoundedOp, slot: SlotView, all: readonly Share[], isOwn: (sh
   const own = shares.filter(isOwn);
   switch (op.op) {
     case "bound":
-      return begin(op, all, slot);
+      return begin(op, all);
     case "increment":
       return count(op, slot.path, shares, own);
     case "release":
@@ -138,7 +137,7 @@ function planOp(op: BoundedOp, slot: SlotView, all: readonly Share[], isOwn: (sh
     case "give":
       return give(op, shares, own);
     case "merge":
-      return hasFeature(slot, "shareMerges") ? planMerge(shares, own, sharesIn(op.stable)) : NOTHING;
+      return planMerge(shares, own, sharesIn(op.stable));
     case "open":
       return planShares(
         own.filter(isNamed(op.share)).flatMap((share) => opened(share, shares, op.witnesses) ?? []),
@@ -260,13 +259,7 @@ const NO_COUNTERS: ReturnType<typeof boundedIn> = [];
 function begin(
   { value, min, max, id, opening }: BoundedOp & { op: "bound" },
   shares: readonly Share[],
-  slot: SlotView,
 ): Plan {
-  if (!hasFeature(slot, "boundedCounters"))
-    throw new InputError(
-      "level-not-final",
-      `counters with bounds need feature level ${levelWith("boundedCounters")}: run \`starling upgrade finalize\` first`,
-    );
   if (!isDeleted(shares)) throw new HasBounds(totalOf(shares));
   if (min === null && max === null)
     throw new InputError("bad-bounds", "a counter with bounds needs a min, a max, or both");

@@ -1,14 +1,13 @@
-import { hasFeature } from "../src/kernel/features.ts";
 import type { ActorId } from "../src/kernel/ids.ts";
 import { type Dot, distinctDots, dotKey, withoutDots } from "./dot.ts";
 import type { Add } from "./entry.ts";
 import { classifyExpired, type Expired, NOTHING_EXPIRED, TooManyLives } from "./expired-values.ts";
-import { planByDots, tidyDotExpiries } from "./legacy/dot-expiry-write.ts";
+import { tidyDotExpiries } from "./old-formats/dot-expiry-write.ts";
 import { isWholeValue, joinLifetimes, type Lifetime, lifetimeIdsOf, NEW_LIFETIME, writtenMsOf } from "./lifetime.ts";
 import { cellsAfter } from "./live-dots.ts";
 import { NEVER, phaseAt } from "./phases.ts";
 import { type Cell, EMPTY_ROW, filterRow, findCells, type Row } from "./row.ts";
-import { appliesTo, expiresByLifetime, type Life, lifeOf, neededUntilMs } from "./ttl.ts";
+import { appliesTo, type Life, lifeOf, neededUntilMs } from "./ttl.ts";
 import { type LifeWish, replacesRecord } from "./ttl-wish.ts";
 import { endOfChange, type TtlChange, ValueExpiries } from "./value-expiries.ts";
 import type { ValueId } from "./value-id.ts";
@@ -61,16 +60,12 @@ export function planRecord(
   ops: readonly (Op | BackOp)[],
   given: Seen,
   actor: ActorId,
-  featureLevel: number,
   ttl: LifeWish,
 ): RecordPlan {
-  // If a row has such an expiry, this node just hasn't heard of the new level yet.
-  if (!hasFeature({ featureLevel }, "lifetimes") && !expiresByLifetime(row))
-    return planByDots(row, ops, given, actor, featureLevel, ttl);
   const life = lifeOf(row);
   const shown = life ? phaseAt(life, ttl.nowMs).row : row;
   const seen = life && given !== "blind" ? withoutDots(given, dotsOf(findCells(row, "expiry"))) : given;
-  const plan = planWrite(shown, ops, seen, actor, featureLevel);
+  const plan = planWrite(shown, ops, seen, actor);
   const beginsLifetime = shown.cells.size === 0 || (!ttl.goesOn && ops.some(replacesRecord));
   const hasTtl = life !== null || ttl.endMs !== undefined || ttl.firstEndMs !== undefined;
   // Most writes end here: a PUT without a TTL stores nothing about its lifetime.

@@ -1,6 +1,6 @@
 import type { Summarizer } from "./blocks.ts";
 import { type Dot, dotKey } from "./dot.ts";
-import { type DotLife, endsByDots, lifeByDots, valuesByDots } from "./legacy/dot-expiry.ts";
+import { type DotLife, endsByDots, lifeByDots, valuesByDots } from "./old-formats/dot-expiry.ts";
 import { storedLifetimesOf, writtenMsOf } from "./lifetime.ts";
 import { NEVER, type Phase } from "./phases.ts";
 import { type Cell, EMPTY_ROW, filterRow, findCells, hasKind, largeCells, type Row, withoutCells } from "./row.ts";

@@ -1,5 +1,3 @@
-import type { Feature } from "../src/kernel/features.ts";
-
 // The names of the CRDT types. This file imports no code, so that the CLI, the console and the control plane can use
 // its lists, too.
 
@@ -17,16 +15,7 @@ export const LINE_TYPES: readonly LineType[] = TYPE_NAMES.filter(
   (name): name is LineType => name !== "bounded" && name !== "document",
 );
 
-/** Types that the records of a bucket can be limited to. A counter with bounds is called a counter there. */
+/** Types that the records of a bucket can be limited to. A counter with bounds is called a counter there. A new type
+ *  needs a new feature (`levelNeeded`). */
 export type BucketType = Exclude<TypeName, "bounded">;
 export const BUCKET_TYPES: readonly BucketType[] = TYPE_NAMES.filter((name): name is BucketType => name !== "bounded");
-
-/** The feature that all nodes need to read a type in the settings of a bucket. A new type needs a new feature. */
-export const BUCKET_TYPE_FEATURES: Readonly<Record<BucketType, Feature>> = {
-  register: "basics",
-  counter: "basics",
-  flag: "basics",
-  set: "basics",
-  map: "basics",
-  document: "bucketRules",
-};

@@ -1,7 +1,6 @@
 import { type Attempts, attemptsOf, noteAttempt, withRetryAge } from "./attempts.ts";
 import { isSlug, NotYetDurableError, OutcomeUnknownError, StarlingError, StrangerError } from "./errors.ts";
 import { type Call, repeat, WritesInDoubt } from "./in-doubt.ts";
-import { withCurrentMembers } from "./legacy/problem-members.ts";
 import { checkReadOptions } from "./options.ts";
 import { fetchStream } from "./page-streams.ts";
 import { type Place, Routes } from "./routes.ts";
@@ -100,8 +99,6 @@ const KEY_HEADER = "idempotency-key";
 // Writes that accept an `Idempotency-Key`: to one key (in the path or in `key64`), or to several keys.
 const KEYED_ROUTES =
   /^(?:(?:PUT|PATCH|DELETE) \/v1\/(?:kv|documents)\/[^/?]+(?:\/|.*[?&]key64=)|POST \/v1\/(?:ops|holds|batch|import)\b)/;
-// Errors of nodes that accept no `Idempotency-Key`: older versions, or an upgrade that is not finalized.
-const KEYS_UNSUPPORTED = ["level-not-final", "idempotency-not-offered"];
 
 const TOO_OLD =
   "it was first sent more than 23 hours ago and might count twice, so it is not sent again: read the record to find out";
@@ -130,7 +127,6 @@ export class Transport {
   readonly #avoidUntilMs: Map<string, number>;
   // One token for each request that no later response covers, because concurrent requests don't include each other.
   #session: readonly string[];
-  #canRepeat = true;
   readonly #order = new WriteOrder();
   readonly #inDoubt = new WritesInDoubt();
   /** Each stream compares the newest token with its own. */
@@ -183,7 +179,7 @@ export class Transport {
   ): Promise<Response> {
     const { headers = {} } = request;
     const given = Object.entries(headers).find(([header, name]) => name && header.toLowerCase() === KEY_HEADER)?.[1];
-    const name = given ?? (this.#canRepeat ? newName() : undefined);
+    const name = given ?? newName();
     const { firstMs = Date.now(), first = {}, attempts = given ? attemptsOf(given, request.path) : {} } = request;
     const keyed = {
       ...request,
@@ -193,22 +189,15 @@ export class Transport {
       headers: given ? headers : { ...headers, [KEY_HEADER]: name },
     };
     try {
-      const response = await this.#send(keyed, { isRepeatable: name !== undefined, maybeAt, isWhole: true });
+      const response = await this.#send(keyed, { isRepeatable: true, maybeAt, isWhole: true });
       this.#inDoubt.confirm(call, call.repetitions < 2 && response.headers.has(REPLAYED));
       return response;
     } catch (error) {
       if (error instanceof NotYetDurableError) this.#inDoubt.confirm(call);
       if (error instanceof OutcomeUnknownError) this.#inDoubt.doubt(call);
-      if (name && !isTooOld(keyed) && (error instanceof NotYetDurableError || error instanceof OutcomeUnknownError))
+      if (!isTooOld(keyed) && (error instanceof NotYetDurableError || error instanceof OutcomeUnknownError))
         error.again = () => this.inTurn(request.items ?? [], () => this.#again(keyed, maybeAt, call));
-      const { slug } = error as StarlingError;
-      if (given || !name || !KEYS_UNSUPPORTED.includes(slug)) throw error;
-      // The write may have arrived at a node that accepts idempotency keys.
-      if (maybeAt.size > 0) throw new OutcomeUnknownError(error);
-      const response = await this.#send(request, { isRepeatable: false, isWhole: true });
-      // The write succeeded without the key, so the error was about the key and not about the write itself.
-      if (slug === KEYS_UNSUPPORTED[0]) this.#canRepeat = false;
-      return response;
+      throw error;
     }
   }
 
@@ -468,5 +457,5 @@ function neverArrived(error: unknown): boolean {
 }
 
 async function problemIn(response: Response): Promise<Readonly<Record<string, unknown>>> {
-  return withCurrentMembers((await response.json().catch(() => ({}))) as Record<string, unknown>);
+  return (await response.json().catch(() => ({}))) as Record<string, unknown>;
 }

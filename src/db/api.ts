@@ -24,7 +24,7 @@ export { boundFrom } from "./consistency/bound-parameters.ts";
 export { isCounting, LEVEL_MS, levelToKeep, usualLevel } from "./consistency/levels.ts";
 export { isReadable, mustBeReadable, untilReadable } from "./consistency/readiness.ts";
 export type { PartitionSeen, SessionState } from "./consistency/session.ts";
-export { BOUND_MS, mustOfferBound } from "./consistency/staleness.ts";
+export { BOUND_MS } from "./consistency/staleness.ts";
 export { type Context, TIMEOUT_MS_MAX } from "./context.ts";
 export type { Database } from "./database.ts";
 export type { DatabaseDeps } from "./deps.ts";
@@ -107,7 +107,6 @@ export {
 } from "./rows/rows.ts";
 export { vetSchema } from "./schemas/compile.ts";
 export { parseExact, textAt } from "./schemas/exact-values.ts";
-export { newerFeatureIn } from "./schemas/newer-features.ts";
 export { unsupportedKeywordIn } from "./schemas/unsupported.ts";
 export { schemasOf } from "./schemas/validator.ts";
 export type { Deletion, DeletionScope } from "./shard/deletions.ts";
@@ -143,7 +142,7 @@ export { type OpJson, opsFrom, tooManyOps } from "./values/ops.ts";
 export { type Found, type RecordSummary, type RecordView, summaryOf } from "./values/record-view.ts";
 export type { Representation } from "./values/representation.ts";
 export { rfc3339 } from "./values/rfc3339.ts";
-export { checkExpirySupported, parseTtlMs, TTL_MS_MAX } from "./values/ttl.ts";
+export { parseTtlMs, TTL_MS_MAX } from "./values/ttl.ts";
 export { check } from "./values/validate.ts";
 export {
   BYTES_TYPE,

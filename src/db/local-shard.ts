@@ -4,7 +4,6 @@ import type { HeldShard } from "../cluster/placement/shards/held-shard.ts";
 import { Policies } from "../core/conflicts/policy.ts";
 import { homeOf } from "../core/metadata/homes.ts";
 import type { ControlState } from "../core/metadata/state.ts";
-import { requireFeature } from "../kernel/features.ts";
 import { sizesOf } from "../kernel/memory-sizes.ts";
 import { ProblemError } from "../kernel/problem-error.ts";
 import { EVERYBODY } from "../security/auth/principal.ts";
@@ -47,10 +46,8 @@ export interface LocalShard extends DatabaseDeps {
 /** The shard of the data that every node holds. */
 export function openEverywhere(deps: DatabaseDeps, namesUnder: LocalShard["namesUnder"]): LocalShard {
   const policies = new Policies(() => deps.plane.state);
-  const mustSupportKeys = (): void =>
-    requireFeature(deps.plane.state, "idempotencyKeys", "requests with an Idempotency-Key");
   const requestMemory = new RequestMemory(deps.config, sizesOf(deps.env));
-  const idempotency = new Idempotency(deps.env.sha256, mustSupportKeys, sizesOf(deps.env));
+  const idempotency = new Idempotency(deps.env.sha256, sizesOf(deps.env));
   return open({ ...deps, requestMemory, namesUnder }, EVERYWHERE, policies, idempotency);
 }
 
@@ -78,7 +75,6 @@ function open(
     endedRuns: deps.replica.owners.endedRuns,
     summaries: deps.replica.summaries,
     shard,
-    featureLevel: () => deps.replica.owners.featureLevel,
   });
   const views = makeRecordViews({ sha256, salt, tokens, shard }, policies, sizesOf(deps.env));
   // Rights are checked before an edit reaches its room, so only the schema remains to be checked.

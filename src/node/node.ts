@@ -127,7 +127,7 @@ export async function startNode(config: Config, outerEnv: Env, extras: NodeExtra
   const owners = new ReplicaSet(config.node.id, config.cluster.owners);
   const following = config.cluster.start.kind === "follower" ? config.cluster.start : null;
   owners.isFollower = following !== null;
-  const store = new DeltaRowStore(await outerEnv.disk.openStore(config.node.dataDir), owners, sizesOf(outerEnv));
+  const store = new DeltaRowStore(await outerEnv.disk.openStore(config.node.dataDir), sizesOf(outerEnv));
   const regions = new Regions(config);
   const shaped = config.dev ? shapeEnv(outerEnv, config.node.region, (at) => regions.of(at)) : undefined;
   const env: Env = { ...outerEnv, network: shaped?.network ?? outerEnv.network };
@@ -235,14 +235,16 @@ async function joinPool(
 }
 
 function startReplication(
-  { replica, memberList, upstream }: Pick<HttpParts, "replica" | "memberList" | "upstream">,
+  { replica, plane, memberList, upstream }: Pick<HttpParts, "replica" | "plane" | "memberList" | "upstream">,
   healthReports: HealthReports,
   closers: Closer[],
 ): void {
   replica.readiness.peerReports = peerReportsOf({ member: (node) => memberList()?.member(node) }, healthReports);
-  replica.start();
-  healthReports.start();
-  healthReports.reportWhenReady();
+  plane.whenOpen(() => {
+    replica.start();
+    healthReports.start();
+    healthReports.reportWhenReady();
+  });
   upstream?.start();
   closers.push(() => upstream?.stop());
   closers.push(() => replica.passSharesBeforeStop());
@@ -279,7 +281,7 @@ function openServed(parts: ServedParts, closers: Closer[]): Served {
   const { engines, tuning } = extras;
   bucketKeys.serve(replica, keysOf(plane, EVERYWHERE.home, closers));
   closers.push(() => engines?.stop?.());
-  const editing = openEditing({ config, env, replica, plane, engines }, closers);
+  const editing = openEditing({ config, env, replica, engines }, closers);
   const isAlive = (node: NodeId): boolean => memberList()?.member(node)?.state === "alive";
   const shared = { env, plane, policies, memoryBudget, engines, isAlive, ...reach, ...(tuning && { tuning }) };
   const placement = openPlacement(

@@ -32,7 +32,7 @@ export type { ChangedKeys, FeedPosition } from "./read/changed-keys.ts";
 export type { ReplicaEvent } from "./read/event-bus.ts";
 export { dotsIn } from "./read/log-positions.ts";
 export { START_BITS_MODULUS, type VectorSummaries } from "./read/vector-summaries.ts";
-export { asOneWriter, type WriterSums, writerSumsOf } from "./read/writer-sums.ts";
+export type { WriterSums } from "./read/writer-sums.ts";
 export { LEASE_MS as RESERVATION_LEASE_MS } from "./reservations/grantor.ts";
 export type { Reservation } from "./reservations/key-reservations.ts";
 export { detoursOf } from "./status/detours.ts";

@@ -88,8 +88,6 @@ export interface Tuning {
   readonly folding?: Partial<FoldTuning>;
   /** These sizes may differ between nodes. */
   readonly snapshotSizes?: SnapshotSizes;
-  /** False: the node doesn't announce that it reads the short form of vectors, like a node of an earlier release. */
-  readonly readsShortVectors?: boolean;
 }
 
 /** What the parts of a replica report to it. */
@@ -209,7 +207,6 @@ function makePeers(
     env,
     ...served,
     shard: options.shard?.number,
-    readsShortVectors: options.tuning?.readsShortVectors ?? true,
     heartbeatMs: options.tuning?.heartbeatMs ?? HEARTBEAT_MS,
     addressOf: (node) => options.gossipedAddress(node) ?? owners.find(node)?.peer ?? null,
     directLossOf: options.gossipedLoss,

@@ -42,7 +42,7 @@ export interface GatewayParts extends PortParts {
 export interface Gateway {
   /** Opens the ports that the settings name, and adds what closes them. Returns what other members should know, for gossip. */
   open(closers: Closer[]): Promise<Readonly<Record<string, string>>>;
-  readonly answerOthers: RpcHandler;
+  readonly answerOthers?: RpcHandler;
 }
 
 /** Returns an error handler for work that is retried later. It logs a transient error, and rethrows any other. */

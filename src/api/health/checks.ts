@@ -1,6 +1,5 @@
 import { rfc3339 } from "../../db/api.ts";
 import { UPLOAD_KEYS } from "../../kernel/device-mark-keys.ts";
-import { hasFeature } from "../../kernel/features.ts";
 import { detoursOf, type HealthReport, type ReplicaStatus } from "../../replica/api.ts";
 import type { Owner } from "../../replica/types/replica-set.ts";
 import { differingVoters } from "../../runtime/config/election.ts";
@@ -103,9 +102,8 @@ export function conditionOf(api: CheckDeps & { readonly load: LoadSampler }): He
     return finding && !finding.ok ? [{ name, ...finding }] : [];
   });
   const ready = status.ready && status.failed === undefined;
-  const audit = hasFeature(api.plane.state, "auditHeads") ? { audit: api.audit.head } : {};
   const { disk, behindEntries, digest } = status;
-  const report = { ready, checks, disk: disk.level, behindEntries, load: api.load.now(status), digest, ...audit };
+  const report = { ready, checks, disk: disk.level, behindEntries, load: api.load.now(status), digest, audit: api.audit.head };
   const detours = detoursOf(api.replica.owners, status.peers);
   return detours.length === 0 ? report : { ...report, detours };
 }

@@ -148,8 +148,6 @@ export const ERROR_TYPES: readonly string[] = [
   "gateway-bucket",
   "gossip-busy",
   "gossip-not-encrypted",
-  "has-a-home",
-  "has-objects",
   "has-table",
   "headers-too-large",
   "hold-ended",

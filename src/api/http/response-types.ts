@@ -3,7 +3,7 @@ import type { ResponseNames } from "./response-names.ts";
 import type { SchemaNamed } from "./response-schemas.ts";
 
 // The types of responses for the CLI and the console, inferred from the schemas that the routes declare. So a renamed field, or a path
-// that no route has, breaks their build. They describe this release: older nodes omit newer fields, which callers name with `Lacking`.
+// that no route has, breaks their build.
 
 /** A route that responds with JSON, such as `GET /cluster/nodes/{id}`. */
 export type RouteName = keyof ResponseNames;
@@ -29,9 +29,6 @@ export type ResponseOf<R extends RouteName, Any = unknown> = OrElse<
 
 /** The response of a route to a dry run. */
 export type TrialOf<R extends RouteName, Any = unknown> = OrElse<DryRuns<Bodies<R, Any>>, Bodies<R, Any>>;
-
-/** A response whose `Fields` older nodes don't send. */
-export type Lacking<T, Fields extends keyof T> = Omit<T, Fields> & Partial<Pick<T, Fields>>;
 
 /** Both `{id}` in a route and `${string}` in the type of a path become `*`. */
 type Segment<S extends string> = string extends S ? "*" : S extends `{${string}}` ? "*" : S;

@@ -1,5 +1,3 @@
-import { levelWith } from "../../kernel/features.ts";
-
 // Prometheus alerting rules as data, each with the reason for its threshold.
 
 /** One rule for Prometheus. Its entry in docs/operate/alarms.md has the same name, and says what to do. */
@@ -26,8 +24,6 @@ const OF_CLIENTS = `${REQUESTS}{route!~"/health/.*|/livez|/readyz|/cluster/healt
 const RATE_NOW = `(sum by (job) (rate(${OF_CLIENTS}[30m])) or 0 * count by (job) (starling_ready))`;
 const RATE_LAST_WEEK = `sum by (job) (rate(${OF_CLIENTS}[30m] offset 1w))`;
 const CERTIFICATE_LEFT = "(starling_certificate_expires_seconds - time())";
-/** A quarter of a frame. The alarm counts bytes, because a run takes more space if its node has a long id. */
-export const VECTOR_ALARM_BYTES: number = 4 * 2 ** 20;
 
 export const ALARMS: Readonly<Record<string, Alarm>> = {
   StarlingNodeDown: {
@@ -191,13 +187,6 @@ export const ALARMS: Readonly<Record<string, Alarm>> = {
     severity: "ticket",
     summary: "The newest backup is too old, or there is none",
     why: "Data that is deleted or overwritten by mistake now can't be restored. Nodes make backups automatically once `backup.to` is set.",
-  },
-  StarlingManyRuns: {
-    when: `max by (job) (starling_vector_runs) and max by (job) (starling_vector_bytes) > ${VECTOR_ALARM_BYTES} unless max by (job) (starling_feature_level) >= ${levelWith("packedVectors")}`,
-    for: "10m",
-    severity: "ticket",
-    summary: "The cluster remembers {{ $value }} runs of its nodes",
-    why: "The version vectors now take 4 MiB. Below level 5, they no longer fit a message at 16 MiB, and moves of buckets and of shards fail.",
   },
   StarlingCheckFails: {
     // One fault often fails a check at all nodes.

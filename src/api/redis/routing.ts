@@ -1,5 +1,4 @@
 import { type Context, LEVEL_MS, mustBeTogether, problemOf, type Router } from "../../db/api.ts";
-import { requireFeature } from "../../kernel/features.ts";
 import { sleep } from "../../runtime/async/sleep.ts";
 import { type Call, type Outcome, type ProgramRequest, placesOf, type ShardCalls } from "./plans.ts";
 import { errorReply } from "./refusals.ts";
@@ -36,8 +35,6 @@ export function routeProgram(router: Router, context: Context, request: ProgramR
   return retrying(router, () => {
     const shard = router.shardOf(keys[0]);
     mustBeTogether(everywhere, "the keys of a transaction, a script, a WATCH or a RENAME", keys);
-    if (shard.number !== everywhere.shard.number)
-      requireFeature(everywhere.plane.state, "redisPrograms", "scripts, WATCH and RENAME in a home");
     return router.one(shard, PROGRAM, context, request);
   });
 }
@@ -66,8 +63,6 @@ function sendToOneShard(router: Router, context: Context, request: Calls): Promi
   if (router.everywhere.plane.state?.homes.size) {
     const keys = calls.map(({ key }) => ({ bucket, key }));
     mustBeTogether(everywhere, "the keys of a transaction or an MSET", keys);
-    if (shard.number !== everywhere.shard.number)
-      requireFeature(everywhere.plane.state, "redisInHomes", "Redis commands in a home");
   }
   return router.one(shard, isWrite ? WRITES : READS, context, request);
 }

@@ -1,6 +1,5 @@
 import { z } from "zod";
 import { asIs, jsonCodec, type ShardOp } from "../../db/api.ts";
-import { withoutTryAgain } from "./legacy/try-again.ts";
 import type { Outcome, ProgramRequest, ShardCalls } from "./plans.ts";
 import type { ErrorReply, Reply } from "./replies.ts";
 
@@ -26,8 +25,7 @@ function replyWith(error: z.ZodType<ErrorReply>): z.ZodType<Reply> {
   return reply;
 }
 
-const callReply = replyWith(z.object({ error: binary.transform(withoutTryAgain) }));
-// Earlier releases run no programs, so a TRYAGAIN in this reply is a script's own text.
+const callReply = replyWith(z.object({ error: binary }));
 const programReply = replyWith(z.object({ error: binary, isScriptText: z.literal(true).optional() }));
 
 function inBase64(value: unknown): unknown {

@@ -3,7 +3,6 @@ import { UNAUTHENTICATED } from "../../security/auth/principal.ts";
 import { BUCKET_KEY } from "../../storage/blobs/manifest.ts";
 import type { Closer } from "../../storage/close-all.ts";
 import type { Gateway } from "../gateway/gateway.ts";
-import type { RpcHandler } from "../gateway/rpc.ts";
 import { openPort } from "../listener/gateway-port.ts";
 import { mustNameThisNode } from "../listener/host-guard.ts";
 import type { HttpRequest } from "../listener/request.ts";
@@ -37,7 +36,6 @@ export class ObjectStore implements Gateway {
   readonly #parts: S3Parts;
   readonly #services: S3Services;
   readonly #lifecycle: LifecycleWorker;
-  readonly answerOthers: RpcHandler;
 
   constructor(parts: S3Parts) {
     this.#parts = parts;
@@ -45,7 +43,6 @@ export class ObjectStore implements Gateway {
     const objects = new RoutedObjects(storage);
     this.#services = { storage, objects, buckets: new Buckets(storage), uploads: new Uploads(storage) };
     this.#lifecycle = new LifecycleWorker(this.#services);
-    this.answerOthers = objects.answerOthers;
   }
 
   async open(closers: Closer[]): Promise<Record<string, string>> {

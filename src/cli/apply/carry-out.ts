@@ -1,6 +1,5 @@
 import type { ResponseOf } from "../../api/http/response-types.ts";
 import { type ControlState, placeOfPolicy } from "../../core/metadata/state.ts";
-import { hasFeature } from "../../kernel/features.ts";
 import type { Context } from "../framework/context.ts";
 import { exactText } from "../framework/exact-json.ts";
 import { CliError, EXIT } from "../framework/exit.ts";
@@ -31,7 +30,7 @@ export async function carryOut(
   const versions = new Map<string, number>();
   for (const [at, step] of steps.entries()) {
     const place = placeOf(step);
-    const expected = isConditional(step, state) ? (versions.get(place) ?? versionBefore(step, state)) : undefined;
+    const expected = isConditional(step) ? (versions.get(place) ?? versionBefore(step, state)) : undefined;
     const headers = {
       ...writeHeaders({ ...(reason !== undefined && { reason }) }),
       ...(expected !== undefined && { "if-match": `"${expected}"` }),
@@ -45,8 +44,8 @@ export async function carryOut(
 }
 
 /** Limits have no version of their own. */
-function isConditional({ kind }: Step, state: ControlState): boolean {
-  return kind !== "limits" && (kind !== "role" || hasFeature(state, "roleVersions"));
+function isConditional({ kind }: Step): boolean {
+  return kind !== "limits";
 }
 
 /** A removed policy keeps a version, for its history. */

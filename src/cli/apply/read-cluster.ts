@@ -6,7 +6,6 @@ import type { RecordSchema } from "../../core/metadata/record-schemas.ts";
 import type { Bucket } from "../../core/metadata/schemas.ts";
 import { type ControlState, sorted } from "../../core/metadata/state.ts";
 import { compareText } from "../../kernel/bytes.ts";
-import { hasFeature } from "../../kernel/features.ts";
 import { BUILT_IN } from "../../security/auth/built-in-roles.ts";
 import { Principal } from "../../security/auth/principal.ts";
 import { TRIAL_GRANTS, TRIAL_ISSUER, TRIAL_ROLE } from "../demo/dev-issuer.ts";
@@ -148,7 +147,7 @@ async function readHomes(client: NodeClient, { config }: View): Promise<Map<stri
 
 /** Only an administrator can read the versions of roles, and only an administrator needs them. */
 async function readRoles(client: NodeClient, state: ControlState, caller: Principal): Promise<Item[]> {
-  const hasVersions = caller.may("admin", "") && hasFeature(state, "roleVersions");
+  const hasVersions = caller.may("admin", "");
   const roles = hasVersions ? (await client.get("/v1/roles")).roles : sorted(state.roles);
   return roles
     .filter(({ role }) => !BUILT_IN.has(role))

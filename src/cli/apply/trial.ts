@@ -6,7 +6,6 @@ import { newlyShared } from "../../core/metadata/issuer-overlap.ts";
 import { limited } from "../../core/metadata/schemas.ts";
 import type { ControlState } from "../../core/metadata/state.ts";
 import { InputError } from "../../kernel/assert.ts";
-import { requireFeature } from "../../kernel/features.ts";
 import { BUILT_IN } from "../../security/auth/built-in-roles.ts";
 import { exactText } from "../framework/exact-json.ts";
 import { type ItemOf, pathOf } from "./items.ts";
@@ -69,7 +68,7 @@ function commandOf(state: ControlState, step: Step): object {
   const value = step.after?.value ?? null;
   switch (step.kind) {
     case "bucket":
-      return { kind: "set-bucket", bucket: name, settings: step.after ? settingsOf(state, step.after) : null };
+      return { kind: "set-bucket", bucket: name, settings: step.after ? settingsOf(step.after) : null };
     case "schema":
       return { kind: "set-schema", ...keys, text: value === null ? null : exactText(value) };
     case "policy":
@@ -92,9 +91,7 @@ function commandOf(state: ControlState, step: Step): object {
   }
 }
 
-function settingsOf(state: ControlState, { value }: ItemOf<"bucket">): object {
+function settingsOf({ value }: ItemOf<"bucket">): object {
   const { type = null, quotaBytes = null, historyMs = null, ttlMs } = value;
-  if ((type ?? quotaBytes ?? historyMs) !== null)
-    requireFeature(state, "bucketRules", "a bucket's type, quota and history");
   return { type, requiresContext: false, quotaBytes, historyMs, ...(ttlMs && { ttlMs }) };
 }

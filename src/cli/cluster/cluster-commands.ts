@@ -1,5 +1,5 @@
 import { Command } from "commander";
-import type { Lacking, ResponseOf } from "../../api/http/response-types.ts";
+import type { ResponseOf } from "../../api/http/response-types.ts";
 import { AMPLE_MEMORY_BYTES } from "../../kernel/memory-sizes.ts";
 import { contextOf, withExamples } from "../framework/context.ts";
 import { CliError, EXIT } from "../framework/exit.ts";
@@ -24,8 +24,7 @@ export function clusterCommands(): Command[] {
   ];
 }
 
-type StatusResponse = Lacking<ResponseOf<"GET /cluster/status">, "sameData">;
-type HealthResponse = Lacking<ResponseOf<"GET /cluster/health">, "version">;
+type StatusResponse = ResponseOf<"GET /cluster/status">;
 
 /** @param line the command as it is typed after `starling` */
 export function statusCommand(line: string): Command {
@@ -33,7 +32,7 @@ export function statusCommand(line: string): Command {
     .description("show the state of the cluster, as one node sees it")
     .action(async (_options, self: Command) => {
       const { out, client } = contextOf(self);
-      const status: StatusResponse = await client.get("/cluster/status");
+      const status = await client.get("/cluster/status");
       out.result(status, () => {
         out.table(
           ["cluster", "node", "region", "state", "leader", "term", "config", "records", "digest", "converged"],
@@ -77,7 +76,7 @@ function memoryLine(out: Output, node: string, { limitBytes, source }: NonNullab
 
 function sameDataText(out: Output, { converged, sameData }: StatusResponse): string {
   if (converged) return out.color.green("yes");
-  if (sameData?.answer !== null) return out.color.yellow("no");
+  if (sameData.answer !== null) return out.color.yellow("no");
   return out.color.yellow(sameData.since ? `not known since ${sameData.since}` : "not known yet");
 }
 
@@ -146,7 +145,7 @@ export function healthCommand(line: string): Command {
     .description("show the node's health checks; exit code 1 if one fails, but not for a warning")
     .action(async (_options, self: Command) => {
       const { out, client } = contextOf(self);
-      const health: HealthResponse = await client.json("GET", "/cluster/health", undefined, { allow: [503] });
+      const health = await client.json("GET", "/cluster/health", undefined, { allow: [503] });
       // A node that refuses the request itself also returns 503, but with a problem document instead of checks.
       if (!health.checks) throw new CliError(EXIT.unavailable, (health as { detail?: string }).detail ?? "no report");
       out.result(health, () => {
@@ -158,7 +157,7 @@ export function healthCommand(line: string): Command {
             warning ? out.color.yellow(`warning: ${detail}`) : detail,
           ]),
         );
-        if (health.version !== undefined) out.note(`${client.url} runs version ${health.version}`);
+        out.note(`${client.url} runs version ${health.version}`);
       });
       if (health.state !== "healthy") throw new CliError(EXIT.failed, `the cluster is ${health.state}`);
     });

@@ -1,5 +1,5 @@
 import { Command } from "commander";
-import type { Lacking, ResponseOf } from "../../api/http/response-types.ts";
+import type { ResponseOf } from "../../api/http/response-types.ts";
 import { positive } from "../framework/arguments.ts";
 import { contextOf, withExamples } from "../framework/context.ts";
 import { EXIT } from "../framework/exit.ts";
@@ -171,7 +171,7 @@ function distinct(dots: readonly DotView[], of: (dot: DotView) => string): strin
   return [...new Set(dots.map(of))].join(", ");
 }
 
-export type ExplainResponse = Lacking<ResponseOf<"GET /v1/explain/{bucket}/{key}">, "held">;
+export type ExplainResponse = ResponseOf<"GET /v1/explain/{bucket}/{key}">;
 
 export function explainCommand(): Command {
   const command = new Command("explain")
@@ -213,7 +213,7 @@ export function showExplanation(out: Output, response: ExplainResponse): void {
       dot.dot,
     ]),
   );
-  for (const { path, node, down, up, unopened } of response.held ?? []) {
+  for (const { path, node, down, up, unopened } of response.held) {
     const directions = [down === null ? "" : `${down} down`, up === null ? "" : `${up} up`].filter(
       (direction) => direction !== "",
     );

@@ -1,12 +1,12 @@
 import type { Command } from "commander";
 import { TYPE_NAMES } from "../../../crdt/type-names.ts";
-import type { Lacking, ResponseOf } from "../../api/http/response-types.ts";
+import type { ResponseOf } from "../../api/http/response-types.ts";
 import { parseDurationMs } from "../../runtime/config/units.ts";
 import type { Output } from "../output/output.ts";
 
 // What the commands about conflicts share: the type of a conflict, and the filters that select some.
 
-type Listed = Lacking<ResponseOf<"GET /v1/conflicts">["conflicts"][number], "openedAt">;
+type Listed = ResponseOf<"GET /v1/conflicts">["conflicts"][number];
 type Single = ResponseOf<"GET /v1/conflicts/{id}">;
 
 /** A conflict from a list, or one that was fetched by its id, which has more fields. */

@@ -1,5 +1,5 @@
 import { setTimeout as sleep } from "node:timers/promises";
-import type { Lacking, ResponseOf } from "../../api/http/response-types.ts";
+import type { ResponseOf } from "../../api/http/response-types.ts";
 import { CliError, EXIT } from "../framework/exit.ts";
 import type { NodeClient } from "../framework/http-client.ts";
 import type { FileUploads } from "./file-uploads.ts";
@@ -34,7 +34,7 @@ const TRIES_MAX = 8;
 const RETRY_MS = 1000;
 
 /** The response of `POST /v1/import`. */
-type ImportResponse = Lacking<ResponseOf<"POST /v1/import">, "empty">;
+type ImportResponse = ResponseOf<"POST /v1/import">;
 
 export interface ImportRequest {
   readonly client: NodeClient;
@@ -115,7 +115,7 @@ async function sendOnce(request: ImportRequest, summary: ImportSummary): Promise
   // The files are stored before the request counts as done, so that a resumed import doesn't skip them.
   const outcome = large ? await large.store(sent, keys, request) : sent;
   summary.written += outcome.written;
-  summary.empty += result.empty ?? 0;
+  summary.empty += result.empty;
   summary.refusedCount += outcome.refused;
   for (const { at, detail } of outcome.errors) {
     if (summary.refused.length >= REFUSED_KEPT) break;

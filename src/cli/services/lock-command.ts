@@ -75,7 +75,6 @@ class Lease {
         [this.#id, this.untilMs] = [response.lease, requestedMs + this.ttlMs];
         return;
       }
-      if (response.type === "has-a-home") throw new CliError(EXIT.refused, String(response.detail));
       // Two clients that claim the lock at the same moment both lose. The jitter keeps them from colliding again.
       await sleep(RETRY_MS * (1 + 3 * Math.random()));
     }

@@ -1,5 +1,4 @@
 import { isSlug, StarlingError } from "../errors.ts";
-import { withCurrentMembers } from "../legacy/problem-members.ts";
 import { type Claims, claimsOf, haveSameRights } from "../token.ts";
 import type { NamedBucket } from "../types.ts";
 import type { Device } from "./device.ts";
@@ -93,7 +92,7 @@ export class Link {
       const response = await send(node.replace(/\/$/, "") + path, init);
       const { ok, status } = response;
       if (ok && response.headers.has("starling-node")) return response;
-      const problem = withCurrentMembers((await response.json().catch(() => ({}))) as Record<string, unknown>);
+      const problem = (await response.json().catch(() => ({}))) as Record<string, unknown>;
       // Users read this reason, and know nothing of batches.
       const reason = (problem.itemDetail ?? problem.detail) as string;
       if (isSlug(problem.type)) throw new StarlingError(problem.type, reason, status, problem);

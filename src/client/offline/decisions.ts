@@ -29,8 +29,6 @@ export const UNKNOWN: Refusal = { slug: "outcome-unknown", detail: "a node may h
 
 /** What the sender has learned in this tab. It isn't stored. */
 export interface Memory extends Limits {
-  /** True if a node of an earlier release has refused `retryAgeMs` since the latest feed began. */
-  readonly refusesAge: boolean;
   /** Since when nodes are missing writes that the device saw, or made. */
   readonly missingSinceMs?: number | undefined;
   /** Since when only an unreachable node knows whether a batch was applied. */
@@ -46,7 +44,6 @@ export interface Memory extends Limits {
 export const NEW_MEMORY: Memory = {
   editsMax: EDITS_MAX,
   charsMax: CHARS_MAX,
-  refusesAge: false,
   uploaded: "",
   timesIncomplete: 0,
 };
@@ -137,7 +134,7 @@ export function beforeRequest(state: QueueState, node: string, waiting: Waiting)
   if (isConfirmed(state, edits) && (isOld || !needsResponse)) return { action: "confirmed", attempt };
   // Receipts no longer match an old batch, so the node decides whether another one may have it. If the node can't
   // decide that, only addresses tell.
-  const nodeDecides = isOld && wire.carriesAge && !memory.refusesAge;
+  const nodeDecides = isOld && wire.carriesAge;
   if (isOld && !nodeDecides && others.length > 0) return inDoubt(state, attempt);
   const [first] = edits as [Edit];
   // A batch that may have been applied needs no upload, unless a node says so.
@@ -182,12 +179,10 @@ export interface Failure {
 /** A node or a proxy has responded with an error, to the batch or to one of its uploads. */
 export function afterError(state: QueueState, attempt: Attempt, failure: Failure): Decision {
   const { error, isFinal } = failure;
-  const { node, before, others, retryAgeMs } = attempt;
+  const { node, before, others } = attempt;
   const { slug, status, problem } = error;
   if (before && problem.unheard) return inDoubt(state, { ...attempt, others: before.nodes });
   // Nothing was written in the next cases, so this attempt must not put the refusal of a later one in doubt.
-  if (retryAgeMs && problem.because === "unknown-retry-age")
-    return { action: "continue", note: { sent: before }, memory: { refusesAge: true } };
   const note = before ? undefined : { sent: undefined };
   if (slug === "session-not-met") return { action: "next-node", error, note, memory: missingSince(state) };
   if (status === 401) return { action: "next-node", error, note };

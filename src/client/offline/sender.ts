@@ -67,7 +67,6 @@ export class Sender {
   /** Notes a node's response headers when its feed begins. */
   async begin(headers: Headers): Promise<void> {
     this.#headers = headers;
-    this.#remember({ refusesAge: false });
     const nodeMs = Number(headers.get("starling-clock"));
     const { sending, device } = this.#store;
     const { caller = this.#caller } = sending;

@@ -2,7 +2,7 @@ import type { Result } from "../../core/metadata/apply.ts";
 import { MAX } from "../../core/metadata/schemas.ts";
 import { type ControlState, sorted } from "../../core/metadata/state.ts";
 import { InputError } from "../../kernel/assert.ts";
-import { hasFeature } from "../../kernel/features.ts";
+import { isBelowBaseLevel } from "../../kernel/features.ts";
 import type { Env } from "../../runtime/env/env.ts";
 import { OutcomeUnknown } from "../raft-driver/refusal.ts";
 import type { CommandRequest } from "./api.ts";
@@ -39,7 +39,7 @@ export class ActorRetirementProposer {
   async tick(): Promise<void> {
     const { config, env, owners, replica } = this.#options;
     const state = this.#options.state();
-    if (state === null || !hasFeature(state, "retiredRuns")) return;
+    if (state === null || isBelowBaseLevel(state)) return;
     owners.endedRuns.agree(state.endedRuns);
     owners.endedRuns.verify();
     if (env.clock.monotonicMs() < this.#notBeforeMs) return;

@@ -1,3 +1,5 @@
+import { isBelowBaseLevel } from "../../kernel/features.ts";
+import { raiseToBaseLevel, whyClosed } from "./base-level.ts";
 import type { Result } from "../../core/metadata/apply.ts";
 import { encodeCommand } from "../../core/metadata/codec.ts";
 import { type Command, commandSchema, levelNeeded } from "../../core/metadata/commands.ts";
@@ -41,6 +43,9 @@ import { WaitLog } from "./wait-log.ts";
 
 /** A leaving node still sends its last writes. This is longer than it needs for them. */
 const HAND_OVER_MS = 60_000;
+
+/** The traffic between nodes whose replicas are closed. */
+const NEEDS_NO_DATA: readonly Hello["traffic"][] = ["control", "security"];
 
 /** How often the node checks what to do about its Raft membership. */
 const TICK_MS = 1_000;
@@ -235,6 +240,7 @@ export class ControlPlane implements PlaneApi {
   #openLinks(host: RaftHost<Result>): RaftLinks {
     const { env, peerListener, config } = this.#options;
     peerListener.whyRefused = (caller) =>
+      (NEEDS_NO_DATA.includes(caller.traffic) ? null : whyClosed(this.state)) ??
       whyFenced(this.state, caller) ?? (config.tls ? whyNoData(this.state, caller, env.clock.wallMs()) : null);
     return new RaftLinks({
       env,
@@ -335,7 +341,7 @@ export class ControlPlane implements PlaneApi {
   }
 
   get waitsFor(): string | null {
-    return this.#configDrift.why ?? this.#membership.why ?? this.#lifecycle.why ?? this.#ownership.why;
+    return this.#configDrift.why ?? this.#membership.why ?? whyClosed(this.state) ?? this.#lifecycle.why ?? this.#ownership.why;
   }
 
   acceptLoss(isDryRun: boolean): ReturnType<PlaneApi["acceptLoss"]> {
@@ -344,6 +350,16 @@ export class ControlPlane implements PlaneApi {
 
   onChange(listener: () => void): () => void {
     return this.#statePublisher.onChange(listener);
+  }
+
+  /** Calls `open` once the replicas may open, which is at once unless the cluster is below the base level. */
+  whenOpen(open: () => void): void {
+    if (!isBelowBaseLevel(this.state)) return open();
+    const stop = this.onChange(() => {
+      if (this.#isStopped || isBelowBaseLevel(this.state)) return;
+      stop();
+      open();
+    });
   }
 
   // ---- proposals and reads
@@ -436,6 +452,7 @@ export class ControlPlane implements PlaneApi {
       if (this.#options.owners.isFollower) return await this.#tickAsFollower();
       await this.#rpcClient.pull();
       await (this.#configDrift.why === null ? this.#membership.tick() : this.#configDrift.confirm());
+      await raiseToBaseLevel(this.state, this.#options.config.node.id, (...call) => this.propose(...call));
       await this.#lifecycle.tick();
       this.#ownership.tick();
       await this.#retirementProposer.tick();

@@ -1,3 +1,4 @@
+import { whyClosed } from "./base-level.ts";
 import { type ControlState, ownersOf } from "../../core/metadata/state.ts";
 import { present } from "../../kernel/assert.ts";
 import { type NodeId, parseNodeId, parseRegion } from "../../kernel/ids.ts";
@@ -76,8 +77,9 @@ export class Ownership {
       if (!isSame(next, owners.all)) owners.set(next);
     }
     const loss = this.#wasLostEverywhere ? LOST_EVERYWHERE : LOST;
+    owners.whyClosed = whyClosed(state);
     owners.notServing =
-      this.#contradiction() ?? whyNotServing(state, config.node.id, config.cluster) ?? (this.#isLost ? loss : null);
+      this.#contradiction() ?? owners.whyClosed ?? whyNotServing(state, config.node.id, config.cluster) ?? (this.#isLost ? loss : null);
   }
 
   /** Called with the first state that this data directory receives. If that state records a Raft log for this node, the node had a log and
@@ -164,7 +166,7 @@ export function isSame(a: readonly Owner[], b: readonly Owner[]): boolean {
 }
 
 /** Why this node must not serve requests for data; null if it may. A draining node still has all data. Without a state, a node
- *  knows neither where buckets live nor the feature level, and a replaced disk looks like a first start. So only a node that
+ *  doesn't know where buckets live, and a replaced disk looks like a first start. So only a node that
  *  bootstraps its cluster alone serves before it has a state. */
 function whyNotServing(state: ControlState | null, self: NodeId, cluster: ClusterConfig): string | null {
   const { start, name, owners } = cluster;

@@ -30,17 +30,18 @@ export class StatePublisher {
     if (state !== null && state === this.#published) return;
     const previous = this.#published;
     this.#published = state;
-    owners.agree(state?.featureLevel ?? null);
     if (state) owners.ttls = ttlsOf(state);
     owners.past = state;
     if (state) owners.followers = state.followers;
     // Most versions change only settings, and they come in bursts. So the work that depends on members is skipped for them.
     const isAboutMembers = previous?.members !== state?.members || previous?.cluster !== state?.cluster;
-    if (isAboutMembers || state === null) ownership.follow(state);
+    const isAboutServing = isAboutMembers || previous?.featureLevel !== state?.featureLevel;
+    if (isAboutServing || state === null) ownership.follow(state);
     if (state === null) return;
     stateCache.changed(state, encode);
-    // Save at once: the next start reads from the saved state who owns the data, and where buckets live.
-    if (isAboutMembers || previous?.sharding?.version !== state.sharding?.version) void stateCache.save();
+    // Save at once: the next start reads from the saved state whether it may serve, who owns the data, and where
+    // buckets live.
+    if (isAboutServing || previous?.sharding?.version !== state.sharding?.version) void stateCache.save();
     if (isAboutMembers) onMembers(previous, state);
     this.notify();
   }

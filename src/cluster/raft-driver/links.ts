@@ -76,7 +76,6 @@ export class RaftLinks {
       options.receive(caller.node, parseBody(bytes, body));
     };
     options.peerListener.serve(["control"], {
-      vectors: () => [],
       note,
       answer: async (op, body, caller) => {
         if (op !== "snapshot") return checkResponse(op, await options.answer(op, parseBody(bytes, body), caller));

@@ -13,8 +13,8 @@ export const UNDOES = "undoes ";
 
 /** The operations that restore removed values as siblings of the current values. Documents are left out, because their bytes are stored
  *  elsewhere. Throws InputError `not-kept` for a bounded counter, because nodes that held a share of it may have counted since.
- *  @param policy if given, it ranks and merges the registers as it did before they were removed. That needs feature level 2 */
-export function bringBack(lost: readonly Cell[], featureLevel: number, policy?: Policy): BackOp[] {
+ *  @param policy if given, it ranks and merges the registers as it did before they were removed */
+export function bringBack(lost: readonly Cell[], policy?: Policy): BackOp[] {
   const slots = new Map<string, { readonly path: readonly string[]; readonly type: SlotType; cells: Cell[] }>();
   for (const cell of lost) {
     const type = slotTypeOf(cell.content);
@@ -30,7 +30,7 @@ export function bringBack(lost: readonly Cell[], featureLevel: number, policy?: 
     .filter(({ type }) => type !== "document")
     .map(({ path, type, cells }) => ({
       path,
-      back: ranking && type === "register" ? rankedAsBefore(cells, ranking) : contentsOf(type, cells, featureLevel),
+      back: ranking && type === "register" ? rankedAsBefore(cells, ranking) : contentsOf(type, cells),
     }));
 }
 
@@ -49,8 +49,8 @@ function rankedAsBefore(cells: readonly Cell[], policy: Policy): Content[] {
   });
 }
 
-function contentsOf(type: SlotType, cells: readonly Cell[], featureLevel: number): Content[] {
-  if (type === "counter") return countedAgain(cells, featureLevel);
+function contentsOf(type: SlotType, cells: readonly Cell[]): Content[] {
+  if (type === "counter") return countedAgain(cells);
   if (type === "bounded") {
     const fields = Object.entries(bounded.show(cells)).filter(([, value]) => value !== null);
     const createOp = `{"op":"bound",${fields.map(([name, value]) => `"${name}":${value}`).join(",")}}`;

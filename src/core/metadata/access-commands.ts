@@ -1,5 +1,5 @@
+import { hadRule } from "./old-levels.ts";
 import { utf8 } from "../../kernel/bytes.ts";
-import { hasFeature } from "../../kernel/features.ts";
 import type { CommandOf } from "./commands.ts";
 import { ISSUERS_MAX, lastIssuerRefusal } from "./issuers.ts";
 import { refuse } from "./refusals.ts";
@@ -44,7 +44,7 @@ function setRole(state: ControlState, command: CommandOf<"set-role">, version: n
   if (grants !== null) {
     const old = state.roles.get(role);
     const versions = { set: { version, by, reason, atMs }, ...(old && { history: historyAfter(old) }) };
-    const next = { role, grants, ...(hasFeature(state, "roleVersions") && versions) };
+    const next = { role, grants, ...(hadRule(state, "roleVersions") && versions) };
     return { ...state, roles: put(state.roles, role, next, MAX.roles, "roles") };
   }
   const holder = sorted(state.apiTokens).find(({ roles }) => roles.includes(role));

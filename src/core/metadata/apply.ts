@@ -1,5 +1,5 @@
+import { hadRule } from "./old-levels.ts";
 import { assert } from "../../kernel/assert.ts";
-import { hasFeature } from "../../kernel/features.ts";
 import { ACCESS_COMMANDS, versionOfRole } from "./access-commands.ts";
 import { exactRightRefusal } from "./bucket-rights.ts";
 import type { Command, CommandOf, Kind } from "./commands.ts";
@@ -159,7 +159,7 @@ export function versionFor(state: ControlState, command: Command): number {
   if (command.kind === "set-schema") return presentSchema(state.schemas.get(placeOfPolicy(command)))?.version ?? 0;
   if (command.kind === "set-table") return state.tables.get(command.table)?.version ?? 0;
   // The version of the whole state is accepted too, because roles have no version of their own at lower feature levels.
-  if (command.kind === "set-role" && hasFeature(state, "roleVersions") && command.ifVersion !== state.version)
+  if (command.kind === "set-role" && hadRule(state, "roleVersions") && command.ifVersion !== state.version)
     return versionOfRole(state.roles.get(command.role));
   if (command.kind === "set-issuer") return state.issuers.get(command.issuer)?.version ?? 0;
   if (command.kind === "set-home" || command.kind === "reshard") return homeNamed(state, command.home)?.version ?? 0;

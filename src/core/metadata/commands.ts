@@ -1,54 +1,14 @@
 import { z } from "zod";
-import { BUCKET_TYPE_FEATURES, type BucketType } from "../../../crdt/type-names.ts";
 import { type Feature, levelWith } from "../../kernel/features.ts";
-import { POLICIES } from "../conflicts/policy-names.ts";
 import { defaultKeySchema } from "./default-key.ts";
-import { checksWrites } from "./field-rules.ts";
 import { newFollowerSchema } from "./followers.ts";
 import { homeName, homeSettingsSchema, nodesSchema, READS_BY, SHARDS_MAX, SHARDS_OF_HOME_MAX } from "./homes.ts";
 import { issuerSchema } from "./issuers.ts";
-import { namesSets } from "./key-patterns.ts";
 import { PINS_AT_ONCE } from "./moves.ts";
-import { causeSchema, isPlacing, orderSchema } from "./rebalancing.ts";
+import { causeSchema, orderSchema } from "./rebalancing.ts";
 import { schemaText } from "./record-schemas.ts";
-import {
-  accessRoleSchema,
-  addressesSchema,
-  apiTokenSchema,
-  author,
-  autopilotSchema,
-  bucketKeySchema,
-  bucketName,
-  bucketSettingsSchema,
-  certificateSchema,
-  clusterSchema,
-  commandId,
-  count,
-  endedRunsSchema,
-  featureLevel,
-  founderSchema,
-  grantSchema,
-  instance,
-  joinTokenSchema,
-  keyPrefix,
-  keyReferenceSchema,
-  limited,
-  limitsSchema,
-  MAX,
-  minOwners,
-  name,
-  newMemberSchema,
-  type Policy,
-  partitionBits,
-  policySchema,
-  protocolSchema,
-  reasonText,
-  requestId,
-  securitySchema,
-  timeMs,
-  tokenId,
-} from "./schemas.ts";
-import { type Declaration, tableName, tableSchema } from "./tables.ts";
+import { accessRoleSchema, addressesSchema, apiTokenSchema, author, autopilotSchema, bucketKeySchema, bucketName, bucketSettingsSchema, certificateSchema, clusterSchema, commandId, count, endedRunsSchema, featureLevel, founderSchema, grantSchema, instance, joinTokenSchema, keyPrefix, keyReferenceSchema, limited, limitsSchema, MAX, minOwners, name, newMemberSchema, partitionBits, policySchema, protocolSchema, reasonText, requestId, securitySchema, timeMs, tokenId } from "./schemas.ts";
+import { tableName, tableSchema } from "./tables.ts";
 import { textName, textSchema } from "./texts.ts";
 
 // The schemas of the commands in the Raft log, and the feature level that each needs during a rolling upgrade.
@@ -231,7 +191,6 @@ const homes = [
     checked,
   }),
 ] as const;
-const HOME_COMMAND_KINDS: ReadonlySet<string> = new Set(homes.map(({ shape }) => shape.kind.value));
 
 const { token, hash, uses, region, expiresAtMs } = joinTokenSchema.shape;
 const access = [
@@ -269,64 +228,38 @@ export type Command = z.infer<typeof commandSchema>;
 export type Kind = Command["kind"];
 export type CommandOf<K extends Kind> = Extract<Command, { kind: K }>;
 
-/** The `level` of all commands except those that `levelNeeded` names. It isn't the newest level that this version knows:
- *  otherwise the first upgraded node could propose nothing, not even to raise the cluster's level. */
-export const COMMAND_LEVEL: number = levelWith("basics");
+/** The `level` of the commands that a cluster below the base level needs to get there: they change its members and voters,
+ *  and raise its level. Nodes of every release can read them. */
+export const COMMAND_LEVEL = 1;
 
-/** The kinds of commands that need a feature, whatever their fields are. */
-const FEATURE_OF_KIND: Readonly<Partial<Record<Kind, Feature>>> = {
-  "set-bucket-key": "encryptedBuckets",
-  "set-security": "agreedSecurity",
-  certify: "agreedSecurity",
-  "set-table": "tables",
-  "set-limits": "rateLimits",
-  "drop-bucket": "bucketDrops",
-  "end-drop": "bucketDrops",
-  "set-issuer": "issuers",
-  "end-runs": "retiredRuns",
-  "set-text": "texts",
-  reshard: "resharding",
-  "reshard-report": "resharding",
-  "add-follower": "followers",
-  "remove-follower": "followers",
-  "set-default-key": "defaultKey",
-  "set-schema": "schemas",
-};
+const MEMBER_KINDS: ReadonlySet<Kind> = new Set([
+  "init",
+  "join",
+  "activate",
+  "update-member",
+  "leave",
+  "drain",
+  "drain-cancel",
+  "maintenance",
+  "decommission",
+  "remove",
+  "raise-incarnation",
+  "finalize",
+  "promote",
+  "demote",
+]);
 
 /** The feature level that nodes need to read this command. */
 export function levelNeeded(command: {
   readonly kind: Kind;
   readonly request?: string;
   readonly fewerCopies?: true;
-  readonly policy?: Policy | null;
-  readonly prefix?: string;
-  readonly settings?: object | null;
   readonly grants?: readonly object[] | null;
-  readonly declaration?: Pick<Declaration, "columns"> | null;
-  readonly publicHash?: true;
   readonly unlessLast?: true;
-  readonly steps?: readonly { readonly cause?: string }[];
 }): number {
-  const { kind, policy, settings, grants } = command;
-  const features: Feature[] = [FEATURE_OF_KIND[kind] ?? "basics"];
-  if (HOME_COMMAND_KINDS.has(kind)) features.push("homes");
-  if (command.request !== undefined) features.push("requestIds");
-  if (command.publicHash) features.push("publicHash");
+  if (MEMBER_KINDS.has(command.kind) && command.request === undefined && !command.fewerCopies) return COMMAND_LEVEL;
+  const features: Feature[] = [];
+  if (command.grants?.some((grant) => "exact" in grant)) features.push("exactBuckets");
   if (command.unlessLast) features.push("lastIssuer");
-  if (command.fewerCopies) features.push("shrinking");
-  if (command.steps?.some(({ cause }) => isPlacing(cause))) features.push("shardPlacing");
-  if (grants?.some((grant) => "keyPattern" in grant)) features.push("keyRules");
-  if (grants?.some((grant) => "exact" in grant)) features.push("exactBuckets");
-  if (grants?.some(checksWrites)) features.push("checkedWrites");
-  if (grants?.some(namesSets)) features.push("setRules");
-  if (command.declaration?.columns.some(({ defaultJson }) => defaultJson !== undefined))
-    features.push("columnDefaults");
-  if (policy) features.push(POLICIES[policy.show].feature);
-  if (command.prefix !== undefined || policy?.w !== undefined || (policy && "settle" in policy))
-    features.push("policyOptions");
-  if (policy?.r !== undefined) features.push("defaultReadLevels");
-  if (settings && "ttlMs" in settings) features.push("expiry");
-  if (settings && "removeAfterMs" in settings) features.push("automaticRemoval");
-  if (settings && "type" in settings && settings.type) features.push(BUCKET_TYPE_FEATURES[settings.type as BucketType]);
   return levelWith(...features);
 }

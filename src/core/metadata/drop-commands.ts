@@ -1,4 +1,4 @@
-import { hasFeature } from "../../kernel/features.ts";
+import { hadRule } from "./old-levels.ts";
 import type { CommandOf } from "./commands.ts";
 import { withoutExemption } from "./default-key-commands.ts";
 import { DROPPED_KEYS_MAX } from "./dropped-keys.ts";
@@ -17,7 +17,7 @@ export function dropBucket(state: ControlState, command: CommandOf<"drop-bucket"
       "bucket-moves",
       `bucket ${bucket} is moving to another home: drop it when the move has ended, or cancel the move`,
     );
-  if (state.bucketKeys.get(bucket)?.wrapped === null && !hasFeature(state, "droppedKeys"))
+  if (state.bucketKeys.get(bucket)?.wrapped === null && !hadRule(state, "droppedKeys"))
     refuse("key-destroyed", `the key of bucket ${bucket} was destroyed, so its records are removed without a drop`);
   if (drops.length >= DROPS_MAX)
     refuse("table-full", `at most ${DROPS_MAX} buckets can be dropped at once: wait until a drop has ended`);
@@ -29,7 +29,7 @@ export function endDrop(state: ControlState, command: CommandOf<"end-drop">, ver
   const drop = dropOf(state, bucket);
   if (!drop || (since !== null && drop.since !== since))
     refuse("no-such-drop", `bucket ${bucket} is not being dropped now`);
-  const freesKeys = outcome === "done" && hasFeature(state, "droppedKeys");
+  const freesKeys = outcome === "done" && hadRule(state, "droppedKeys");
   const next = freesKeys ? withKeyDropped(withKeysReleased(state, drop.since, version), bucket, version) : state;
   const { drops = [], endedDrops = [], ...rest } = next;
   const others = drops.filter((other) => other !== drop);

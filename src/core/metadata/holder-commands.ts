@@ -1,17 +1,8 @@
+import { hadRule } from "./old-levels.ts";
 import { compareText } from "../../kernel/bytes.ts";
-import { hasFeature } from "../../kernel/features.ts";
 import type { CommandOf } from "./commands.ts";
 import { nameOfHome } from "./generations.ts";
-import {
-  FORMER_HOLDERS_MAX,
-  formerSince,
-  type Holders,
-  type Home,
-  isInside,
-  nodesOf,
-  SHARDS_OF_NODE_MAX,
-  shardsByNode,
-} from "./homes.ts";
+import { formerSince, type Holders, type Home, isInside, nodesOf, SHARDS_OF_NODE_MAX, shardsByNode, FORMER_HOLDERS_MAX } from "./homes.ts";
 import { withNewcomer, withoutAsked, withoutNewcomers } from "./rebalance-commands.ts";
 import { isPlacing } from "./rebalancing.ts";
 import { refuse } from "./refusals.ts";
@@ -127,7 +118,7 @@ function withoutHolder(holders: Holders, node: string): Holders {
  *  the others have deleted. So they keep their tombstones for it (replica/gc/tombstone-gc.ts). */
 function asFormer(state: ControlState, holders: Holders, node: string, since: number): Holders {
   const rest = withoutHolder(holders, node);
-  if (!hasFeature(state, "formerHolders")) return rest;
+  if (!hadRule(state, "formerHolders")) return rest;
   return { ...rest, former: [...(rest.former ?? []), { node, since }].slice(-FORMER_HOLDERS_MAX) };
 }
 

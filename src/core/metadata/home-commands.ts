@@ -1,5 +1,5 @@
+import { hadRule } from "./old-levels.ts";
 import { compareText } from "../../kernel/bytes.ts";
-import { hasFeature, levelWith } from "../../kernel/features.ts";
 import type { CommandOf } from "./commands.ts";
 import { nameOfHome } from "./generations.ts";
 import { withHomes } from "./holder-commands.ts";
@@ -107,11 +107,8 @@ export function newGeneration(
   if (state.homes.size >= HOMES_MAX) refuse("table-full", `there are at most ${HOMES_MAX} homes: remove one first`);
   if (shards > SHARDS_MAX) refuse("table-full", `all homes together have at most ${SHARDS_MAX} shards: ask for fewer`);
   const last = first + settings.shards - 1;
-  if (last > SHORT_SHARD_NUMBER_MAX && !hasFeature(state, "longShardNumbers"))
-    refuse(
-      "table-full",
-      `below feature level ${levelWith("longShardNumbers")}, a cluster can create at most ${SHORT_SHARD_NUMBER_MAX} shards: run \`starling upgrade finalize\` first`,
-    );
+  if (last > SHORT_SHARD_NUMBER_MAX && !hadRule(state, "longShardNumbers"))
+    refuse("table-full", `a cluster can create at most ${SHORT_SHARD_NUMBER_MAX} shards`);
   if (last > SHARD_NUMBER_MAX)
     refuse("table-full", `a cluster can create at most ${SHARD_NUMBER_MAX} shards: use an existing home`);
   if (command.holders.length !== settings.shards || command.holders.some((nodes) => nodes.length === 0))

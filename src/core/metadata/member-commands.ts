@@ -1,6 +1,6 @@
+import { hadRule } from "./old-levels.ts";
 import { present } from "../../kernel/assert.ts";
 import { compareText, fromHex } from "../../kernel/bytes.ts";
-import { hasFeature } from "../../kernel/features.ts";
 import { equalMacs } from "../../kernel/mac.ts";
 import type { CommandOf } from "./commands.ts";
 import { withoutNode } from "./holder-commands.ts";
@@ -276,7 +276,7 @@ function finalize(state: ControlState, { featureLevel, atMs }: CommandOf<"finali
   return {
     ...state,
     featureLevel,
-    ...(hasFeature({ featureLevel }, "folds") && { foldsSinceMs: state.foldsSinceMs ?? atMs }),
+    ...(hadRule({ featureLevel }, "folds") && { foldsSinceMs: state.foldsSinceMs ?? atMs }),
   };
 }
 
@@ -398,7 +398,7 @@ function withoutMember(
   const state = withoutNode(before, id, version);
   const members = new Map(state.members);
   members.delete(id);
-  const region = hasFeature(state, "formerMemberRegions") ? state.members.get(id)?.region : undefined;
+  const region = hadRule(state, "formerMemberRegions") ? state.members.get(id)?.region : undefined;
   return {
     ...state,
     members,

@@ -1,5 +1,5 @@
+import { hadRule } from "./old-levels.ts";
 import { utf8Length } from "../../kernel/bytes.ts";
-import { hasFeature } from "../../kernel/features.ts";
 import type { CommandOf } from "./commands.ts";
 import { hasDerivedKey, isEncrypted } from "./default-key.ts";
 import { setDefaultKey } from "./default-key-commands.ts";
@@ -78,7 +78,7 @@ function setBucketKey(state: ControlState, command: CommandOf<"set-bucket-key">)
   if (hasDerivedKey(state, bucket))
     refuse("derived-key", `bucket ${bucket} has a key that derives from the default key`);
   const old = state.bucketKeys.get(bucket);
-  if (hasFeature(state, "droppedKeys")) mustNotBeDropping(state, bucket);
+  if (hadRule(state, "droppedKeys")) mustNotBeDropping(state, bucket);
   if (isExpired(state, bucket) ? wrapped !== null : old?.wrapped === null)
     refuse("key-destroyed", `the key of bucket ${bucket} was destroyed: choose another name`);
   if (old ? old.fingerprint !== fingerprint : wrapped === null)
@@ -146,7 +146,7 @@ export function putOfMany<V extends object>(
 /** Returns the limit that the table exceeds, in words; null if the state may have this table. */
 function exceededLimit(state: ControlState, table: ReadonlyMap<string, object>, max: number): string | null {
   if (table.size <= max) return null;
-  if (!hasFeature(state, "largeTables")) return String(max);
+  if (!hadRule(state, "largeTables")) return String(max);
   if (table.size > MANY_MAX) return String(MANY_MAX);
   // This is deterministic: all nodes have equal states, so they compute equal lengths.
   return jsonBytesOf(table) > MANY_BYTES_MAX ? `${MANY_BYTES_MAX / 2 ** 20} MiB of` : null;

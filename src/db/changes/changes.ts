@@ -1,6 +1,5 @@
 import { homeOf } from "../../core/metadata/homes.ts";
 import { InputError } from "../../kernel/assert.ts";
-import { hasFeature } from "../../kernel/features.ts";
 import { SUMMARY_DETAILS } from "../../replica/api.ts";
 import { prepareWhileReadable } from "../consistency/readiness.ts";
 import { meetForSnapshot } from "../consistency/session.ts";
@@ -9,19 +8,7 @@ import { checkBucket } from "../keys.ts";
 import type { LocalShard } from "../local-shard.ts";
 import { marksOf } from "../records/device-marks.ts";
 import type { Router } from "../router/router.ts";
-import {
-  type FeedCheckpoint,
-  feedToken,
-  feedTokenWithSummary,
-  hasSameRanges,
-  isHomeToken,
-  openCoverage,
-  openFeedToken,
-  openHomeToken,
-  type Scope,
-  scopeFor,
-  shortFeedToken,
-} from "../tokens/feed-token.ts";
+import { type FeedCheckpoint, feedToken, hasSameRanges, isHomeToken, openCoverage, openFeedToken, openHomeToken, scopeFor } from "../tokens/feed-token.ts";
 import { toJson } from "../values/json.ts";
 import { Feed, type FeedChunk, type FeedOptions, type FeedStart, isEmpty } from "./feed.ts";
 import { ANEW, EARLY, type Form, type Texts } from "./feed-forms.ts";
@@ -136,30 +123,16 @@ async function resolveStart({ replica }: LocalShard, { start, beforeSnapshot }: 
   return seen ? { from: { reached: { ...reached, seen }, policies } } : { from: "snapshot", beforeSnapshot: reached };
 }
 
-/** The ways to write a token, from the most exact to the shortest. */
-function tokenMakers(
-  { tokens, plane, replica: { summaries } }: LocalShard,
-  scope: Scope,
-  position: FeedCheckpoint,
-): (() => string | null)[] {
-  if (summaries.areInUse)
-    return SUMMARY_DETAILS.map(
-      (detail) => () => feedTokenWithSummary(tokens, scope, position, summaries.shorten(position.reached.seen, detail)),
-    );
-  const full = (): string | null => feedToken(tokens, scope, position);
-  const hasShort = hasFeature(plane.state, "shortTokens");
-  return hasShort ? [full, () => shortFeedToken(tokens, scope, position)] : [full];
-}
-
-function makeTexts(local: LocalShard, { scope, form, since }: Subscription): (chunk: FeedChunk) => string {
+function makeTexts({ tokens, replica }: LocalShard, { scope, form, since }: Subscription): (chunk: FeedChunk) => string {
   let isFirst = since === null;
   // Once a token is too long, keep using shorter ones: vectors seldom shrink, and testing whether they fit costs as much as a token.
-  let way = 0;
+  let detail = 0;
   const tokenOf = (position: FeedCheckpoint | undefined, json = "{}"): string => {
     if (!position) return "";
-    const makers = tokenMakers(local, scope, position);
-    let token = makers[way]?.() ?? null;
-    while (token === null && way + 1 < makers.length) token = makers[++way]?.() ?? null;
+    const write = (): string | null =>
+      feedToken(tokens, scope, position, replica.summaries.shorten(position.reached.seen, SUMMARY_DETAILS[detail]));
+    let token = write();
+    for (; token === null && detail + 1 < SUMMARY_DETAILS.length; token = write()) detail += 1;
     // A reader that gets no new token resumes from its last one.
     return token === null ? "" : form.event("token", json, token);
   };

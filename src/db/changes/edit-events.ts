@@ -3,7 +3,6 @@ import { cellsInFields, fieldsOf, placeOf, type Shown } from "../../core/conflic
 import { homeOf } from "../../core/metadata/homes.ts";
 import { equalBytes, toHex } from "../../kernel/bytes.ts";
 import { shardIndexOfMark } from "../../kernel/device-mark-keys.ts";
-import { hasFeature } from "../../kernel/features.ts";
 import { rangesFingerprint } from "../../security/auth/covered-keys.ts";
 import type { Principal } from "../../security/auth/principal.ts";
 import { isCounting, usualLevel } from "../consistency/levels.ts";
@@ -13,11 +12,7 @@ import type { RecordNames } from "../records/edits/names.ts";
 import { scopeFor } from "../tokens/feed-token.ts";
 import type { View } from "../values/json.ts";
 
-// What the change feed sends to a device from feature level 5 on: the names of values, and the device's marks.
-
-export function hasIds({ plane }: Pick<LocalShard, "plane">): boolean {
-  return hasFeature(plane.state, "namedEdits");
-}
+// What the change feed sends to a device: the names of values, and the device's marks.
 
 /** The headers that tell a device that this stream names values. The first changes when the bucket moves, and the second when the caller
  *  may read other keys than before. */
@@ -27,7 +22,7 @@ export function idsHeaders(
   { bucket, prefix }: { readonly bucket: string; readonly prefix: string },
 ): Readonly<Record<string, string>> {
   const { state } = local.plane;
-  if (!state || !hasIds(local)) return {};
+  if (!state) return {};
   return {
     "starling-ids": String(homeOf(state, bucket)?.first ?? 0),
     "starling-rights": String(rangesFingerprint(scopeFor(caller, bucket, prefix).ranges)),

@@ -18,7 +18,7 @@ import { toJson } from "../values/json.ts";
 import { viewsOfPhases } from "../values/record-line.ts";
 import type { Found } from "../values/record-view.ts";
 import { rfc3339 } from "../values/rfc3339.ts";
-import { editsEvent, hasIds } from "./edit-events.ts";
+import { editsEvent } from "./edit-events.ts";
 import type { Form } from "./feed-forms.ts";
 import { type Following, followScope } from "./followers.ts";
 import { recordEvent } from "./record-event.ts";
@@ -183,7 +183,7 @@ export class Feed {
   /** A node that is behind the device's last node may be missing edits of the device. No change would report that. */
   async *#olderMark(): AsyncGenerator<FeedChunk, void> {
     const { bucket, marks } = this.#options.scope;
-    if (!marks || !hasIds(this.#local) || !this.#changes.isAhead) return;
+    if (!marks || !this.#changes.isAhead) return;
     const key = { bucket, key: markKey(editMarksOf(marks), this.#local.shard.index) };
     yield { text: this.#mark(key, await this.#local.replica.read(key)) };
   }
@@ -191,8 +191,7 @@ export class Feed {
   /** A device must learn of its lost batches before the first token, because its user may sign out once that token arrives. */
   async *#firstSnapshot(before: FeedPosition | undefined): AsyncGenerator<FeedChunk, void> {
     if (before && this.#missingBatches) this.#changes.recall(before);
-    // An old device needs no event for the lost writes of other clients, because a snapshot follows anyway.
-    const lost = (hasIds(this.#local) || this.#missingBatches?.all()) && this.#lostEvent();
+    const lost = this.#lostEvent();
     this.#restart(before);
     // The merged stream of a home treats the first chunk of each shard as the beginning of that shard's snapshot.
     yield { isSnapshot: true, text: "" };
@@ -274,7 +273,7 @@ export class Feed {
           lacks: this.#missingBatches?.of(key),
           recent: recent && lastDots(this.#local, recent),
           missing: this.#missingBatches?.missingFrom(key),
-          names: hasIds(this.#local) ? new RecordNames(this.#local, key) : undefined,
+          names: new RecordNames(this.#local, key),
           phases: viewsOfPhases(this.#local.writtenViewOf, key, read, read.phases?.slice(0, LATER_PHASES_MAX + 1)),
         }
       : {};

@@ -4,7 +4,6 @@ import { EVERYWHERE } from "../../cluster/placement/shard-map.ts";
 import { keyHashOfConflict } from "../../core/conflicts/conflict.ts";
 import { bringBack, UNDOES } from "../../core/conflicts/undo.ts";
 import { fromBase64Url, fromUtf8, toBase64Url } from "../../kernel/bytes.ts";
-import { hasFeature } from "../../kernel/features.ts";
 import { ProblemError } from "../../kernel/problem-error.ts";
 import type { ClientWrite, JournalEntry, ReadResult } from "../../replica/api.ts";
 import { RefusedItem, readJournalRecord } from "../../replica/api.ts";
@@ -217,10 +216,9 @@ async function restoringWrites(
     if (cells) cells.push(cell);
     else cellsByExpiry.set(untilMs, [cell]);
   }
-  const { featureLevel } = local.replica.owners;
   // If a later write has replaced the resolution, the restored values are the newest ones.
   const policy =
-    replaced.length > 0 && hasFeature({ featureLevel }, "rankedUndo")
+    replaced.length > 0
       ? local.policies.of(read.bucket, read.key)
       : undefined;
   const [documents, others]: [RestoringWrite[], RestoringWrite[]] = [[], []];
@@ -231,7 +229,7 @@ async function restoringWrites(
       if (edits.length === 0) continue;
       documents.push({ ops: [{ path: [], back: [await restoredDocument(local, read, edits)] }], dots: [], life });
     }
-    const ops = bringBack(cells, featureLevel, policy);
+    const ops = bringBack(cells, policy);
     if (ops.length > 0) others.push({ ops, dots: [], life });
   }
   if (replaced.length === 0) return [...documents, ...others];

@@ -1,7 +1,6 @@
 import { VersionVector } from "../../../crdt/index.ts";
 import { isClosed } from "../../core/metadata/resharding.ts";
 import { InputError } from "../../kernel/assert.ts";
-import { hasFeature } from "../../kernel/features.ts";
 import { ProblemError } from "../../kernel/problem-error.ts";
 import {
   isSummary,
@@ -180,7 +179,7 @@ function notJoined(level: string, missing: readonly string[], timeoutMs: number)
 export function sessionText(local: LocalShard, seen: readonly PartitionSeen[]): string | null {
   const { replica } = local;
   let text = listedText(local, seen);
-  for (const detail of text === null && replica.summaries.areInUse ? SUMMARY_DETAILS : []) {
+  for (const detail of text === null ? SUMMARY_DETAILS : []) {
     const covered = replica.summaries.cover(seen, detail);
     text = listedText(local, orLast(replica.notEverywhere(covered), covered));
     if (text !== null) break;
@@ -191,7 +190,7 @@ export function sessionText(local: LocalShard, seen: readonly PartitionSeen[]): 
 /** One token. If it doesn't fit, a list of tokens in a cluster with homes, or else an abbreviated token. */
 function listedText({ tokens, plane }: LocalShard, seen: readonly PartitionSeen[]): string | null {
   const token = tokens.session(seen) ?? (plane.state?.homes.size ? sessionList(tokens, seen) : null);
-  return token ?? (hasFeature(plane.state, "shortTokens") ? tokens.abbreviatedSession(seen) : null);
+  return token ?? tokens.abbreviatedSession(seen);
 }
 
 /** What one shard adds to a session that may span all shards of its home, numbered as in tokens. It omits the writes
@@ -202,7 +201,7 @@ export function sessionPart({ replica, shard, plane }: LocalShard, seen: readonl
   const entries = left.reduce((sum, { vector }) => sum + vector.size, 0);
   const shards = plane.state?.homes.get(shard.home)?.shards ?? 1;
   const room = replica.connectivity() === "full" ? left.length * MAX_TOKEN_ENTRIES : MAX_TOKEN_ENTRIES / shards;
-  const part = entries > room && replica.summaries.areInUse ? replica.summaries.cover(left, "sums") : left;
+  const part = entries > room ? replica.summaries.cover(left, "sums") : left;
   return renumbered([...part], shard.number * SHARD_PARTITIONS);
 }
 

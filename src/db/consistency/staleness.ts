@@ -1,5 +1,4 @@
 import { isClosed } from "../../core/metadata/resharding.ts";
-import { requireFeature } from "../../kernel/features.ts";
 import { ProblemError } from "../../kernel/problem-error.ts";
 import { type LateOwner, type ReplicaApi, type StalenessBound, Unavailable } from "../../replica/api.ts";
 import { formatDuration } from "../../runtime/config/units.ts";
@@ -38,17 +37,10 @@ export async function catchesUp({ replica }: Pick<LocalShard, "replica">): Promi
   return (await replica.watermarks.reach({ maxMs: 0, without: 0 }, BOUND_MS)).length === 0;
 }
 
-/** Throws `level-not-final`. The node that receives a request must call this before it calls a holder, because a holder of an earlier
- *  release would ignore the bound. */
-export function mustOfferBound({ plane }: Pick<LocalShard, "plane">, { bound }: Pick<Context, "bound">): void {
-  if (bound) requireFeature(plane.state, "watermarks", "reads with maxStaleness");
-}
-
 /** Waits for the context's bound, if it has one, and returns the owners that were left out. Throws 504 `staleness-not-met`. */
 export async function meetBound(local: LocalShard, context: Context, bucket: string): Promise<Freshness["late"]> {
   const { bound, timeoutMs = BOUND_MS } = context;
   if (!bound) return undefined;
-  mustOfferBound(local, context);
   const late = await reachBound(local.replica, bound, timeoutMs);
   if (local.plane.state?.moves.has(bucket) || isClosed(local.plane.state, bucket) || !livesHere(local, bucket))
     await mustBeBeforeSwitch(local, bucket, timeoutMs);

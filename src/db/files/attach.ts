@@ -2,7 +2,6 @@ import type { BackOp, Op, Row } from "../../../crdt/index.ts";
 import { InputError, present } from "../../kernel/assert.ts";
 import { equalBytes, toBase64Url, utf8 } from "../../kernel/bytes.ts";
 import { isJsonType } from "../../kernel/content-types.ts";
-import { hasFeature } from "../../kernel/features.ts";
 import type { Sha256 } from "../../kernel/hashing.ts";
 import { ProblemError } from "../../kernel/problem-error.ts";
 import { type ClientWrite, ignoreTransient } from "../../replica/api.ts";
@@ -63,7 +62,7 @@ export class Attaching {
   /** The write to pass to the replica. An error is deferred to the write's guard, which runs after the idempotency lookup: a retry of a
    *  request that was applied must succeed, although its upload is gone. */
   async resolved(origin: Origin): Promise<ClientWrite> {
-    const fields = this.#hasLevel ? this.#request.ops.filter(setsFileField) : [];
+    const fields = this.#request.ops.filter(setsFileField);
     const request =
       fields.length > 0
         ? { ...this.#request, judge: refusingFileIds(this.#request.judge, fields, origin) }
@@ -90,11 +89,6 @@ export class Attaching {
     for (const { staging, row } of this.#used) await staging.end(row).catch(ignoreRefusal);
   }
 
-  /** Before this level no record has a file, so `$file` is a name like any other. */
-  get #hasLevel(): boolean {
-    return hasFeature(this.#local.plane.state, "files");
-  }
-
   async #resolve(op: Op | BackOp, row: Row): Promise<Op | BackOp> {
     if ("back" in op) {
       for (const content of op.back) if (content.kind === "register") await this.#mustHaveChunks(content, row);
@@ -119,7 +113,7 @@ export class Attaching {
       );
     }
     if (isJsonType(content.contentType)) {
-      const reference = this.#hasLevel ? referenceIn(content.bytes) : null;
+      const reference = referenceIn(content.bytes);
       return reference && this.#existingFile(checkReference(reference), row);
     }
     chunksOfFiles(this.#local);

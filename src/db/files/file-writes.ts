@@ -1,5 +1,4 @@
 import { InputError, present } from "../../kernel/assert.ts";
-import { hasFeature } from "../../kernel/features.ts";
 import { ProblemError } from "../../kernel/problem-error.ts";
 import type { ClientWrite, WriteResult } from "../../replica/api.ts";
 import type { Pins } from "../../replica/chunks/chunk-store.ts";
@@ -39,8 +38,8 @@ export function writeAllWithFiles(
 }
 
 /** For a write that is made inside the writer, which can't wait for the chunks of a file. */
-export function withoutFiles(local: LocalShard, write: ClientWrite): ClientWrite {
-  if (!namesFile(write) || !hasFeature(local.plane.state, "files")) return write;
+export function withoutFiles(write: ClientWrite): ClientWrite {
+  if (!namesFile(write)) return write;
   if (write.ops.some(mayNameFile))
     throw new InputError("bad-value", "this value names a file, and only the HTTP API can write such a value");
   return { ...write, judge: refusingFileIds(write.judge, write.ops.filter(setsFileField), "client") };

@@ -5,7 +5,6 @@ import { isEncrypted } from "../../core/metadata/default-key.ts";
 import { InputError } from "../../kernel/assert.ts";
 import { fromBase64Url, fromUtf8, toBase64, toBase64Url, toHex, utf8 } from "../../kernel/bytes.ts";
 import { filesFlagKey, markKey, UPLOAD_KEYS } from "../../kernel/device-mark-keys.ts";
-import { requireFeature } from "../../kernel/features.ts";
 import { LruMap } from "../../kernel/lru-map.ts";
 import { type ClientWrite, mustBeOpen } from "../../replica/api.ts";
 import type { Pins } from "../../replica/chunks/chunk-store.ts";
@@ -66,7 +65,6 @@ export function hashOfPart({ digest }: Part): string {
 
 /** The chunks of a replica, for work with files. From now on all nodes fetch and sweep chunks. */
 export function chunksOfFiles(local: LocalShard): Chunks {
-  requireFeature(local.plane.state, "files", "files");
   if (!local.placement) throw new InputError("no-chunks", "this node has no store for the chunks of files");
   local.placement.chunks.announce();
   return chunksAt(local);

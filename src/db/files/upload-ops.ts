@@ -82,13 +82,6 @@ export const DESCRIBE_PARTS: ShardOp<Upload, PartDetails[]> = {
   },
 };
 
-export const LIST_PARTS: ShardOp<Upload, number[]> = {
-  name: "upload-parts",
-  isRead: false,
-  codec: jsonCodec(asIs<Upload>(uploadSchema), asIs(z.array(z.int()))),
-  run: async (...request) => (await DESCRIBE_PARTS.run(...request)).map(({ part }) => part),
-};
-
 export const END_UPLOAD: ShardOp<Upload, null> = {
   name: "upload-end",
   isRead: false,

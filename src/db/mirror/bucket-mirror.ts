@@ -1,7 +1,6 @@
 import type { Row } from "../../../crdt/index.ts";
 import { EVERYWHERE, type Shard, shardsOf } from "../../cluster/placement/shard-map.ts";
 import { type Home, homeOf, isInside } from "../../core/metadata/homes.ts";
-import { hasFeature } from "../../kernel/features.ts";
 import { sleep } from "../../runtime/async/sleep.ts";
 import type { Semaphore } from "../../storage/mutex.ts";
 import type { Context } from "../context.ts";
@@ -21,7 +20,6 @@ import type { Pass, Sink, Source } from "./source.ts";
 const TRANSIENT: readonly string[] = [
   "moved",
   "bucket-closed",
-  "has-a-home",
   "no-holder",
   "not-serving",
   "store-closed",
@@ -74,9 +72,8 @@ export class BucketMirror {
   }
 
   get isServed(): boolean {
-    const mayHaveHome = hasFeature(this.#router.everywhere.plane.state, "gatewayHomes");
     const home = this.#home;
-    return !home || (mayHaveHome && !(home.outside === "refuse" && this.isOutside));
+    return !home || !(home.outside === "refuse" && this.isOutside);
   }
 
   /** True while the listener has all records, and receives their changes. */
@@ -89,7 +86,7 @@ export class BucketMirror {
     return this.#source?.trouble ?? null;
   }
 
-  /** Throws 421 `lives-elsewhere`, or 409 `has-a-home` below feature level 4. */
+  /** Throws 421 `lives-elsewhere`. */
   mustBeServed(): void {
     if (this.isServed) return;
     this.#router.mustBeAllowed(this.#home ?? EVERYWHERE, OWN);

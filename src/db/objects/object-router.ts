@@ -1,7 +1,6 @@
 import { allShards, EVERYWHERE, hashTagOf } from "../../cluster/placement/shard-map.ts";
 import { nameOfHome } from "../../core/metadata/generations.ts";
 import { homeOf } from "../../core/metadata/homes.ts";
-import { hasFeature } from "../../kernel/features.ts";
 import { sleep } from "../../runtime/async/sleep.ts";
 import type { RowKey } from "../../storage/store.ts";
 import { mustBeReadable } from "../consistency/readiness.ts";
@@ -107,7 +106,7 @@ export class ObjectRouter {
   async atAll<O>(op: ShardOp<null, O>): Promise<O[]> {
     const router = this.#router;
     const { state } = router.everywhere.plane;
-    if (!state?.homes.size || !hasFeature(state, "gatewayHomes"))
+    if (!state?.homes.size)
       return [await router.one(EVERYWHERE, op, contextOf(null), null)];
     return whileUnmoved(router, (now) => {
       const leftOut = homesLeftOut(router, now);

@@ -5,7 +5,6 @@ import { hasPlace, isExpired } from "../../core/metadata/dropped-keys.ts";
 import { type Drop, dropOf, type EndedDrop } from "../../core/metadata/drops.ts";
 import { presentSchema } from "../../core/metadata/record-schemas.ts";
 import { type ControlState, sorted } from "../../core/metadata/state.ts";
-import { hasFeature } from "../../kernel/features.ts";
 import { ProblemError } from "../../kernel/problem-error.ts";
 import { type LocalShard, stateOf } from "../local-shard.ts";
 import type { View } from "../values/json.ts";
@@ -59,7 +58,7 @@ export class Drops {
     const survey = await this.#survey(state, bucket, null);
     if (survey.records > 0 || survey.away.size > 0 || dropOf(state, bucket) || state.buckets.has(bucket)) return survey;
     const isKeyLeft = hasPlace(state.bucketKeys.get(bucket)) || isExpired(state, bucket);
-    if (isKeyLeft && hasFeature(state, "droppedKeys")) return survey;
+    if (isKeyLeft) return survey;
     throw new ProblemError("no-such-bucket", `there is no bucket ${bucket}: it has neither records nor settings`);
   }
 

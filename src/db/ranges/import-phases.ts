@@ -3,7 +3,6 @@ import { BRINGS_VALUES, samePath } from "../../../crdt/index.ts";
 import type { Policies } from "../../core/conflicts/policy.ts";
 import { InputError, present } from "../../kernel/assert.ts";
 import { toBase64 } from "../../kernel/bytes.ts";
-import { type AtLevel, hasFeature } from "../../kernel/features.ts";
 import { isObject, type JsonObject, member } from "../values/json.ts";
 import { type ImportedLifetime, type ImportedRecord, recordFrom } from "../values/record-line.ts";
 import { parseExpiresMs } from "../values/ttl.ts";
@@ -21,7 +20,6 @@ export function recordAt(
   line: unknown,
   policies: Pick<Policies, "of">,
   nowMs: number,
-  cluster: AtLevel,
 ): ImportedRecord {
   if (!isObject(line) || !hasPhases(line)) return recordFrom(withValuesMarked(line), policies);
   const { bucket, key, ttl, expires } = line;
@@ -43,7 +41,7 @@ export function recordAt(
     part = isObject(rest) ? rest : null;
   }
   const first = present(phases[0], "the last phase has no until");
-  return phases.length === 1 ? { ...first.record, life: first.life } : withLifetimes(first, phases, cluster);
+  return phases.length === 1 ? { ...first.record, life: first.life } : withLifetimes(first, phases);
 }
 
 function hasPhases(line: JsonObject): boolean {
@@ -54,15 +52,13 @@ function hasPhases(line: JsonObject): boolean {
 function withLifetimes(
   { record, life: firstLifetime }: Phase,
   phases: readonly Phase[],
-  cluster: AtLevel,
 ): ImportedRecord {
-  const canSplit = hasFeature(cluster, "lifetimes");
   const lifetimeByName = new Map<string, ImportedLifetime>();
   const countedAt = new Map<string, string>();
   for (const phase of phases)
     for (const op of [...phase.record.ops, ...phase.record.siblings].filter(bringsValues).flatMap(byElements)) {
       lifetimeByName.set(nameOf(op), phase.life);
-      if (!isCount(op) || (canSplit && incrementOf(op) !== null)) continue;
+      if (!isCount(op) || incrementOf(op) !== null) continue;
       const place = JSON.stringify(op.path);
       if ((countedAt.get(place) ?? nameOf(op)) !== nameOf(op)) throw inseparable("a part of a counter expires");
       countedAt.set(place, nameOf(op));
@@ -76,10 +72,6 @@ function withLifetimes(
     .filter(bringsValues)
     .flatMap(byElements)
     .flatMap((op) => partsOfCount(op, phases, lifetimeByPart));
-  const isRegister = values.every((op) => "slot" in op && op.slot.op === "assign" && op.path.length === 0);
-  // Without lifetimes, the latest expiry time within one map or set applies to all values.
-  if (!canSplit && !isRegister && phases.filter(({ life }) => life !== null).length > 1)
-    throw inseparable("its parts expire at several times");
   const life = values[0] ? lifetimeOf(values[0]) : firstLifetime;
   const siblings = [...values.filter((op) => lifetimeOf(op) !== life), ...record.siblings];
   const ops = [...record.ops.filter((op) => !bringsValues(op)), ...values.filter((op) => lifetimeOf(op) === life)];

@@ -48,19 +48,12 @@ function typeOfField(field: unknown): string | null {
 
 // ---- writes
 
-/** The actor that will write a record, and the cluster's feature level. A trial needs both, so that it refuses exactly what the
- *  write would refuse. */
-interface Writer {
-  readonly actor: ActorId;
-  readonly featureLevel: number;
-}
-
 /** The writes of one record. Most records need one write. Large records and concurrent values need several: the first write then
  *  tries all of them on a copy of the row, and if any would be refused, all are refused. */
 export function writesOf(
   record: ImportedRecord,
   limits: Limits,
-  writer: Writer,
+  actor: ActorId,
   { author, reason }: Pick<ClientWrite, "author" | "reason">,
   judge?: Judge,
 ): ClientWrite[] {
@@ -86,7 +79,7 @@ export function writesOf(
   let finalRow: Row | undefined;
   const tryAll = (row: Row): void => {
     guard(row);
-    const after = simulateWrites(row, writes, writer);
+    const after = simulateWrites(row, writes, actor);
     for (const { siblings: values } of conflictsOf(after))
       if (values.length > limits.siblings)
         throw tooLarge(record, `has ${values.length} concurrent values`, limits.siblings, "limits.siblings");
@@ -224,14 +217,14 @@ const LAST_HLC = { ms: 2 ** 48 - 1, counter: 2 ** 16 - 1 };
 const FIRST_SEQ = 2 ** 14;
 
 /** The row that these writes would leave. Throws the error with which they would be refused. */
-function simulateWrites(row: Row, writes: readonly ClientWrite[], { actor, featureLevel }: Writer): Row {
+function simulateWrites(row: Row, writes: readonly ClientWrite[], actor: ActorId): Row {
   const partition = emptyPartition();
   const { vector } = partition;
   vector.rise(actor, FIRST_SEQ);
   for (const { dot } of row.cells.values()) if (!vector.covers(dot)) vector.rise(dot.actor, dot.seq);
   const after = openRow(row);
   for (const [i, { bucket, key, ops, seen, author, reason }] of writes.entries()) {
-    const { adds, removes } = planWrite(after, ops, seen === "blind" ? seen : [], actor, featureLevel);
+    const { adds, removes } = planWrite(after, ops, seen === "blind" ? seen : [], actor);
     const hlc = { ...LAST_HLC, counter: LAST_HLC.counter - i };
     const stamp = { hlc, author, suspect: false, ...(reason !== undefined && { reason }) };
     applyEntry(partition, after, { actor, first: vector.seq(actor) + 1, bucket, key, adds, removes, stamp });

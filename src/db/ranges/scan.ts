@@ -9,7 +9,7 @@ import { scanning, sizeOfRead } from "../../security/auth/covered-keys.ts";
 import type { KeyRange, RowKey } from "../../storage/store.ts";
 import { mustBeReadable } from "../consistency/readiness.ts";
 import { meetSession, sessionOf, sessionPart } from "../consistency/session.ts";
-import { type Freshness, joinLate, meetBound, mustOfferBound, stalenessText } from "../consistency/staleness.ts";
+import { type Freshness, joinLate, meetBound, stalenessText } from "../consistency/staleness.ts";
 import type { Context } from "../context.ts";
 import { loadPage, viewPage } from "../documents/page-loader.ts";
 import { noteMissing, type Refusal, seenFrom, seenText, shardsMissing, shardsOfPrefix } from "../router/fan-out.ts";
@@ -64,7 +64,6 @@ export async function scan(router: Router, context: Context, request: ScanReques
   const { everywhere } = router;
   const { bucket, prefix, delimiter, cursor } = request;
   context.caller.mustAnyRecord("read", bucket);
-  mustOfferBound(everywhere, context);
   const scope = `list\0${bucket}\0${prefix}${delimiter && `\0${delimiter}`}`;
   const after = cursor === undefined ? undefined : everywhere.tokens.openCursor(scope, cursor)[0];
   const { entries, next, parts, missing } = await readUnmoved(router, () => gather(router, context, request, after));

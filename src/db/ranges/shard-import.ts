@@ -19,7 +19,6 @@ import { isObject, type JsonObject, member, parseToStore } from "../values/json.
 import { weighJson } from "../values/json-scanner.ts";
 import { weighLine } from "../values/op-weights.ts";
 import { type ImportedRecord, lifeIn } from "../values/record-line.ts";
-import { checkExpirySupported } from "../values/ttl.ts";
 import { documentFrom, importDocument, isDocumentLine } from "./document-lines.ts";
 import { awaitLevels, isUnmet, stopFor, type WrittenLine } from "./import-levels.ts";
 import { recordAt } from "./import-phases.ts";
@@ -154,8 +153,7 @@ export class ShardImport implements Importer {
       const jsonWeight = budget.weight;
       budget.charge(weighLine(line));
       const { policies, replica } = this.#local;
-      const record = recordAt(line, policies, replica.ends.nowMs(), replica.owners);
-      if (record.lives) checkExpirySupported(this.#local);
+      const record = recordAt(line, policies, replica.ends.nowMs());
       if (this.#skipsExpired(record)) return budget.release();
       this.#mustOfferLevel(record.bucket);
       // Of the parsed line, the record keeps only some strings.
@@ -179,10 +177,9 @@ export class ShardImport implements Importer {
     for (const { budget } of this.#batch.splice(0)) budget.release();
   }
 
-  /** Counts a line whose record has expired. Throws if the cluster can't store the line's expiry time. */
+  /** Counts a line whose record has expired. */
   #skipsExpired({ life }: Pick<ImportedRecord, "life">): boolean {
     if (!life) return false;
-    checkExpirySupported(this.#local);
     const hasExpired = "untilMs" in life && life.untilMs <= this.#local.replica.ends.nowMs();
     if (hasExpired) this.tally.empty += 1;
     return hasExpired;
@@ -272,10 +269,9 @@ export class ShardImport implements Importer {
     let results: Outcome[];
     try {
       const { replica, config } = this.#local;
-      const writer = { actor: replica.actor(), featureLevel: replica.owners.featureLevel };
       const writes = batch.map((pending) => {
         const judge = judgeOf(this.#local, this.#caller, pending.record);
-        return this.#withIdempotencyKeys(pending, writesOf(pending.record, config.limits, writer, this.#by, judge));
+        return this.#withIdempotencyKeys(pending, writesOf(pending.record, config.limits, replica.actor(), this.#by, judge));
       });
       const writeAll: ReplicaApi["writeAll"] = (requests, isAtomic) =>
         writeAllForClient(this.#local, this.#context, requests, isAtomic, "import");

@@ -5,7 +5,6 @@ import type { ProblemError } from "../../kernel/problem-error.ts";
 import type { PartitionSeen } from "../../replica/api.ts";
 import { durabilityStatusOf, notMet, notMetAt } from "../consistency/durability.ts";
 import { sessionAfter, sessionOf, sessionPart } from "../consistency/session.ts";
-import { mustOfferBound } from "../consistency/staleness.ts";
 import type { Context } from "../context.ts";
 import { checkBucket, checkKey } from "../keys.ts";
 import type { LocalShard } from "../local-shard.ts";
@@ -120,7 +119,6 @@ export async function routeBatch(router: Router, context: Context, batch: Batch)
   const { everywhere } = router;
   const { batchItems } = everywhere.config.limits;
   if (batch.items.length > batchItems) throw tooManyItems(batchItems);
-  mustOfferBound(everywhere, context);
   const parts = plan(router, context, batch);
   if (parts.every(({ shard }) => shard === EVERYWHERE)) return batchAt(everywhere, context, batch);
   const priorSession = sessionOf(everywhere, context);

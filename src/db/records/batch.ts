@@ -2,7 +2,6 @@ import type { Op } from "../../../crdt/index.ts";
 import type { Shown } from "../../core/conflicts/projection.ts";
 import { InputError, present } from "../../kernel/assert.ts";
 import { utf8Length } from "../../kernel/bytes.ts";
-import { requireFeature } from "../../kernel/features.ts";
 import { ProblemError } from "../../kernel/problem-error.ts";
 import type { ClientWrite, PartitionSeen, WriteResult } from "../../replica/api.ts";
 import { RefusedItem, Unavailable } from "../../replica/api.ts";
@@ -245,7 +244,6 @@ async function writeTogether(
   { items }: Batch,
   parsed: readonly ParsedItem[],
 ): Promise<ItemOutcome[]> {
-  requireFeature(local.plane.state, "atomicBatches", "atomic batches");
   for (const [at, request] of parsed.entries()) if (request instanceof Error) throw refusedWhole(items, at, request);
   const requests = parsed.filter(isRequest);
   const keyed = withIdempotencyKeys(requests, local.idempotency.keysOf(context, context.caller.name, requests));
@@ -294,7 +292,7 @@ function requestOf(local: LocalShard, context: Context, item: Exclude<BatchItem,
   const reason = item.reason === undefined ? common : checkReason(item.reason);
   const conditions = guardOf(local, item, item.ifMatch ?? null, item.ifNoneMatch ?? null);
   const seen: ClientWrite["seen"] = item.context === undefined ? "blind" : local.tokens.openContext(item, item.context);
-  const life = lifeFrom(local, "ttl" in item ? item.ttl : undefined);
+  const life = lifeFrom("ttl" in item ? item.ttl : undefined);
   const ops = withoutUndone(opsOf(local, item), seen);
   const guard = ops.length === 0 && life.life !== undefined ? ttlOnlyGuard(item, conditions) : conditions;
   const retry = retryOf(local, context);

@@ -30,10 +30,7 @@ export async function writeDerived<A>(
   const { owners } = local.replica;
   const author = context.caller.name;
   owners.mustServe(bucket);
-  // Nodes below feature level 3 would revert one of two duplicates, and with it what others wrote into that duplicate.
-  const idempotencyKey = owners.mayNoteDuplicates
-    ? local.idempotency.keyOf(context, author, { bucket, key, ops: request })
-    : undefined;
+  const idempotencyKey = local.idempotency.keyOf(context, author, { bucket, key, ops: request });
   return local.idempotency.once(idempotencyKey, kind, async () => {
     const earlier =
       idempotencyKey && (await countedBefore(local, { bucket, key, seen: "blind", author, idempotencyKey }));

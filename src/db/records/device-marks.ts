@@ -2,7 +2,6 @@ import { hashKey } from "../../../crdt/index.ts";
 import { InputError } from "../../kernel/assert.ts";
 import { toBase64Url } from "../../kernel/bytes.ts";
 import { marksOfDevice } from "../../kernel/device-mark-keys.ts";
-import { requireFeature } from "../../kernel/features.ts";
 import type { Context } from "../context.ts";
 import type { LocalShard } from "../local-shard.ts";
 
@@ -17,11 +16,10 @@ export const DEVICE = new RegExp(`^[\\w-]{1,${DEVICE_CHARS_MAX}}$`);
 
 /** The key prefix of a device's marks. Each caller has its own namespace of devices. */
 export function marksOf(
-  { env, config, plane }: LocalShard,
+  { env, config }: LocalShard,
   { caller }: Pick<Context, "caller">,
   device: string,
 ): string {
   if (!DEVICE.test(device)) throw new InputError("bad-device", "a device's id is 1 to 64 of A-Z a-z 0-9 _ -");
-  requireFeature(plane.state, "offlineEdits", "the marks of devices");
   return marksOfDevice(toBase64Url(hashKey(env.sha256, config.cluster.salt, device, caller.name).slice(0, HASH_BYTES)));
 }

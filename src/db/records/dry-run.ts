@@ -22,7 +22,7 @@ function tryWrites(
   const row = openRow(read.row);
   const stamp = { hlc: { ms: local.env.clock.wallMs(), counter: 0 }, author: ANONYMOUS, suspect: false };
   for (const { ops, dots } of writes) {
-    const plan = planWrite(row, ops, dots, actor, local.replica.owners.featureLevel);
+    const plan = planWrite(row, ops, dots, actor);
     applyEntry(partition, row, { actor, first: partition.vector.seq(actor) + 1, bucket, key, ...plan, stamp });
   }
   return row;

@@ -1,21 +1,11 @@
 import type { Shown } from "../../core/conflicts/projection.ts";
 import { InputError } from "../../kernel/assert.ts";
 import { concatBytes, toBase64Url, toHex } from "../../kernel/bytes.ts";
-import { hasFeature, requireFeature } from "../../kernel/features.ts";
 import type { RowKey } from "../../storage/store.ts";
 import type { Context } from "../context.ts";
 import { digestOfParts, filesIn } from "../files/attach.ts";
 import type { Upload } from "../files/staging.ts";
-import {
-  ADD_PART,
-  ADD_PARTIAL,
-  ADMIT_PART,
-  DESCRIBE_PARTS,
-  END_UPLOAD,
-  GET_PARTIAL,
-  LIST_PARTS,
-  type PartDetails,
-} from "../files/upload-ops.ts";
+import { ADD_PART, ADD_PARTIAL, ADMIT_PART, DESCRIBE_PARTS, END_UPLOAD, GET_PARTIAL, type PartDetails } from "../files/upload-ops.ts";
 import type { ObjectBodies } from "../objects/object-bodies.ts";
 import { retryDuringHandoff } from "../objects/object-router.ts";
 import { atOneShard } from "../router/one-shard.ts";
@@ -87,7 +77,6 @@ export class Files {
     router.serve(ADD_PART);
     router.serve(ADD_PARTIAL);
     router.serve(GET_PARTIAL);
-    router.serve(LIST_PARTS);
     router.serve(DESCRIBE_PARTS);
     router.serve(END_UPLOAD);
   }
@@ -111,7 +100,6 @@ export class Files {
   async putFragment(context: Context, upload: Upload, fragment: Fragment, bytes: Uint8Array): Promise<void> {
     const { part, offset, partSize } = fragment;
     this.#mustAccept(context, upload);
-    requireFeature(this.#router.everywhere.plane.state, "partFragments", "fragments of parts");
     checkFragment(fragment, bytes.length);
     const key = (await this.#callHolder(ADMIT_PART, context, { ...upload, part, size: partSize })) ?? undefined;
     const partial = await this.#callHolder(GET_PARTIAL, context, upload);
@@ -136,11 +124,8 @@ export class Files {
   }
 
   async parts(context: Context, upload: Upload): Promise<UploadStatus> {
-    const { state } = this.#router.everywhere.plane;
-    if (!hasFeature(state, "partDetails")) return { parts: await this.#callHolder(LIST_PARTS, context, upload) };
     const details = await this.#callHolder(DESCRIBE_PARTS, context, upload);
     const status = { parts: details.map(({ part }) => part), details };
-    if (!hasFeature(state, "partFragments")) return status;
     const partial = await this.#callHolder(GET_PARTIAL, context, upload);
     return { ...status, partial: partial && { part: partial.partOf, size: partial.body.size } };
   }
@@ -208,7 +193,6 @@ export class Files {
     // The holder checks this, too. A caller without the right must not learn where the bucket lives.
     caller.mustRecord("write", bucket, key);
     checkUpload(upload);
-    requireFeature(this.#router.everywhere.plane.state, "files", "files");
   }
 
   async #callHolder<I extends Upload, O>(

@@ -2,7 +2,6 @@ import type { Row } from "../../../crdt/index.ts";
 import { dotKey, hasCounterOf } from "../../../crdt/index.ts";
 import { InputError } from "../../kernel/assert.ts";
 import { toHex } from "../../kernel/bytes.ts";
-import { hasFeature, requireFeature } from "../../kernel/features.ts";
 import { type ClientWrite, type ReadResult, RefusedItem, Unavailable, type WriteResult } from "../../replica/api.ts";
 import { ending, firstShare, type Hold, holdsIn, isKept, taking } from "../../replica/escrow/hold.ts";
 import type { RowKey } from "../../storage/store.ts";
@@ -46,7 +45,6 @@ export async function changeHold<T>(
 ): Promise<T> {
   const { bucket, key, action } = request;
   context.caller.mustRecord("write", bucket, key);
-  requireFeature(local.plane.state, "holds", "holds");
   local.replica.owners.mustServe(bucket);
   const options = termsOf(local, context, request);
   const following = followSession(
@@ -166,7 +164,7 @@ async function end(local: LocalShard, context: Context, place: RowKey, { how, op
  *  it throws, unless this node has seen a record at that key expire or be deleted. */
 async function readAfterArrival({ replica }: LocalShard, place: RowKey): Promise<ReadResult> {
   const first = await replica.read(place);
-  if (first.row.cells.size > 0 || !hasFeature(replica.owners, "watermarks")) return first;
+  if (first.row.cells.size > 0) return first;
   const hasAll = await catchesUp({ replica });
   const read = await replica.read(place);
   if (hasAll || read.row.cells.size > 0 || read.ended || (await replica.deletion(place))) return read;

@@ -2,7 +2,6 @@ import { z } from "zod";
 import type { Op, Row } from "../../../crdt/index.ts";
 import { InputError } from "../../kernel/assert.ts";
 import { toHex, utf8 } from "../../kernel/bytes.ts";
-import { hasFeature } from "../../kernel/features.ts";
 import { ProblemError } from "../../kernel/problem-error.ts";
 import type { ClientWrite } from "../../replica/api.ts";
 import { Unavailable } from "../../replica/api.ts";
@@ -128,11 +127,9 @@ export class Locks {
 
   async #run(context: Context, name: string, request: LockRequest): Promise<LockView> {
     const router = this.#router;
-    const { config, plane } = router.everywhere;
+    const { config } = router.everywhere;
     const isRead = request.action === "claims";
     context.caller.must(isRead ? "read" : "write", LOCKS_BUCKET);
-    if (!livesHere(router.everywhere, LOCKS_BUCKET) && !hasFeature(plane.state, "gatewayHomes"))
-      throw new ProblemError("has-a-home", `bucket ${LOCKS_BUCKET} must live everywhere`, { status: 409 });
     const key = { bucket: LOCKS_BUCKET, key: checkKey(name, config.limits.keyBytes) };
     return atOneShard(
       router,

@@ -1,5 +1,6 @@
+import { problemOf } from "../problems.ts";
+import { type Cell, dotKey, type Row } from "../../../crdt/index.ts";
 import { present } from "../../kernel/assert.ts";
-import { hasFeature } from "../../kernel/features.ts";
 import { ProblemError } from "../../kernel/problem-error.ts";
 import { RESERVATION_LEASE_MS, type Reservation, Unavailable, type WriteResult } from "../../replica/api.ts";
 import { sleep } from "../../runtime/async/sleep.ts";
@@ -10,8 +11,6 @@ import { meetSession } from "../consistency/session.ts";
 import type { Context } from "../context.ts";
 import { type LocalShard, livesHere } from "../local-shard.ts";
 import { wroteOf } from "../shard/write-position.ts";
-import { writeThenCheck } from "./legacy/write-then-check.ts";
-import { catchUpWithMajority, falseIfRefused, hasCreatedValue, rivalsIn, withdraw } from "./majority-steps.ts";
 import { placeOf } from "./read.ts";
 import { applyUpdates, type Update } from "./update.ts";
 
@@ -24,8 +23,7 @@ import { applyUpdates, type Update } from "./update.ts";
 // 4. Read again, and succeed only if there is no other value.
 //
 // Step 4 alone guarantees that at most one contender succeeds: of two that write to a majority and then read from a
-// majority, at least one sees the other's value. So that guarantee needs no clock and no owner's memory. It also holds
-// against a node that hasn't learned of `upgrade finalize` yet, because the legacy protocol ends with the same check.
+// majority, at least one sees the other's value. So that guarantee needs no clock and no owner's memory.
 //
 // A writer that fails after step 3 has begun can't report a loss, because its value may have been read. It withdraws
 // the value, and reports an unknown outcome. If it crashes first, its value stays, and may arrive after that of a later
@@ -47,7 +45,6 @@ export async function createByMajority(
   const context = { ...request, readLevel: "quorum", writeLevel: "quorum", timeoutMs: LEVEL_MS };
   const key = { bucket, key: update.key };
   context.caller.mustRecord("write", bucket, update.key);
-  if (!hasFeature(local.replica.owners, "keyReservations")) return writeThenCheck(local, context, key, update);
 
   const { clock, timers, rng } = local.env;
   const [sinceMs, untilMs] = [Math.floor(clock.wallMs()), clock.monotonicMs() + PATIENCE_MS];
@@ -117,4 +114,40 @@ async function isOnlyValue(local: LocalShard, context: Context, key: RowKey, wri
   const { row } = await local.replica.read(key);
   // After a move, the old home deletes its rows, and knows nothing of values in the new home.
   return livesHere(local, key.bucket) && rivalsIn(row, written).length === 0;
+}
+
+/** A quorum read before anything is written. Rejects with Unavailable if no majority responds. */
+async function catchUpWithMajority(local: LocalShard, context: Context, key: RowKey): Promise<void> {
+  try {
+    await meetSession(local, context, placeOf(local, key));
+  } catch (error) {
+    if (problemOf(error)?.problem.type !== "level-not-met") throw error;
+    throw new Unavailable("level-not-met", "a majority of the nodes can't be reached, so the key was not created");
+  }
+}
+
+function hasCreatedValue({ row, dots }: WriteResult): boolean {
+  return dots.some((dot) => row.cells.has(dotKey(dot)));
+}
+
+/** The values in the row that other writes have assigned. */
+function rivalsIn({ cells }: Row, { dots }: WriteResult): Cell[] {
+  const own = new Set(dots.map(dotKey));
+  return [...cells].flatMap(([dot, cell]) => (cell.content.kind === "register" && !own.has(dot) ? [cell] : []));
+}
+
+/** Removes exactly what the write has added. */
+function withdraw(
+  local: LocalShard,
+  { caller, requestId }: Context,
+  key: RowKey,
+  { dots }: WriteResult,
+): Promise<WriteResult> {
+  const ops = [{ path: [], removeAll: true } as const];
+  return local.replica.write({ ...key, ops, seen: { dots }, author: caller.name, requestId });
+}
+
+function falseIfRefused(error: unknown): false {
+  if (!problemOf(error)) throw error;
+  return false;
 }

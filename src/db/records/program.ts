@@ -1,6 +1,5 @@
 import { EMPTY_ROW } from "../../../crdt/index.ts";
 import { InputError } from "../../kernel/assert.ts";
-import { requireFeature } from "../../kernel/features.ts";
 import { type ProgramRows, Unavailable } from "../../replica/api.ts";
 import { countSetupSteps } from "../../runtime/async/counted-work.ts";
 import type { RowKey } from "../../storage/store.ts";
@@ -57,7 +56,6 @@ export async function runProgram<T>(
   context: Context,
   { bucket, keys: declared, routedBy, run }: RecordProgram<T>,
 ): Promise<ProgramResult<T>> {
-  requireFeature(local.plane.state, "atomicBatches", "atomic batches");
   const keys = new Set(declared);
   if (!isReadable(local)) await mustBeReadable(local);
   for (let runs = 0; runs < RUNS_MAX; runs++) {
@@ -131,8 +129,8 @@ function applyUpdate(scope: Scope, rows: ProgramRows, update: Parameters<Program
   const change = update.decide(stateOf(current, local.policies.of(bucket, key), rows.nowMs));
   if (!change || !isLoaded) return;
   scope.awaited ??= writeLevel(local, context, bucket);
-  const write = { ...request, ...writeOf(local, current.row, change) };
-  rows.write(withoutFiles(local, refusingSetsInUse(scope.inUse, write)));
+  const write = { ...request, ...writeOf(current.row, change) };
+  rows.write(withoutFiles(refusingSetsInUse(scope.inUse, write)));
 }
 
 function noteMissing({ local, bucket, keys, routedBy, missing }: Scope, rows: ProgramRows, key: string): void {

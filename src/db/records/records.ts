@@ -95,10 +95,9 @@ export class Records {
         cluster: { salt, id: clusterId },
       },
       policies,
-      plane,
     } = this.#router.everywhere;
     const { sha256 } = env;
-    const tokens = new Tokens({ sha256, salt, clusterId, shard, featureLevel: () => plane.state?.featureLevel ?? 0 });
+    const tokens = new Tokens({ sha256, salt, clusterId, shard });
     const { written } = makeRecordViews({ sha256, salt, tokens, shard }, policies, sizesOf(env));
     this.#views.set(shard.number, written, 1);
     return written;

@@ -3,7 +3,6 @@ import { isSettled } from "../../core/conflicts/settled.ts";
 import { ENDED_MOVES_MAX, type EndedMove } from "../../core/metadata/moves.ts";
 import { InputError } from "../../kernel/assert.ts";
 import { Reader } from "../../kernel/bytes.ts";
-import { requireFeature } from "../../kernel/features.ts";
 import { ProblemError } from "../../kernel/problem-error.ts";
 import type { ClientWrite, PartitionSeen, WriteResult } from "../../replica/api.ts";
 import { covers, rangesFingerprint } from "../../security/auth/covered-keys.ts";
@@ -99,7 +98,6 @@ export async function meetClaim(
   targets: readonly Target[],
   refusal: (at: number, error: InputError) => Error = (_, error) => error,
 ): Promise<ResolvedClaim> {
-  requireFeature(local.plane.state, "offlineEdits", "writes that name a token of changes");
   const coverage = token === "" ? null : openCoverage(local.tokens, token);
   const received: Received = coverage ? await receivedBy(local, coverage, isLate) : { seen: [], doubt: null };
   const vectors = new Map(received.seen.map(({ partition, vector }) => [partition, vector]));

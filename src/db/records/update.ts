@@ -2,7 +2,6 @@ import type { Op, Row } from "../../../crdt/index.ts";
 import type { Policy } from "../../core/conflicts/policy.ts";
 import { type Expiring, shownExpiryOf } from "../../core/conflicts/shown-expiry.ts";
 import { present } from "../../kernel/assert.ts";
-import { requireFeature } from "../../kernel/features.ts";
 import { type ClientWrite, type CurrentRecord, RefusedItem, type WriteResult } from "../../replica/api.ts";
 import { Semaphore } from "../../storage/mutex.ts";
 import type { RowKey } from "../../storage/store.ts";
@@ -100,7 +99,6 @@ export async function applyUpdates(
   context: Context,
   { bucket, updates, isAtomic }: Updates,
 ): Promise<UpdateResults> {
-  if (isAtomic) requireFeature(local.plane.state, "atomicBatches", "atomic batches");
   const awaited = writeLevel(local, context, bucket);
   const requests = updates.map((update) => revisingRequestOf(local, context, bucket, update));
   if (!isReadable(local)) await mustBeReadable(local);
@@ -153,15 +151,15 @@ export function requestOf(
 }
 
 /** What a request writes for a change of this row. */
-export function writeOf(local: LocalShard, row: Row, { ops, ttlMs }: Change): Pick<ClientWrite, "ops" | "life"> {
+export function writeOf(row: Row, { ops, ttlMs }: Change): Pick<ClientWrite, "ops" | "life"> {
   if (ops.length === 0) mustBeNoHold(row);
-  return { ops, life: ttlMs === undefined || ttlMs === "kept" ? ttlMs : lifeOf(local, ttlMs) };
+  return { ops, life: ttlMs === undefined || ttlMs === "kept" ? ttlMs : lifeOf(ttlMs) };
 }
 
 function revisingRequestOf(local: LocalShard, context: Context, bucket: string, update: Update): ClientWrite {
   const revise = (current: CurrentRecord): Pick<ClientWrite, "ops" | "life"> | null => {
     const change = update.decide(stateOf(current, local.policies.of(bucket, update.key), current.nowMs));
-    return change && writeOf(local, current.row, change);
+    return change && writeOf(current.row, change);
   };
   return Object.assign(requestOf(local, context, bucket, update), {
     life: update.setsTtl ? ANY_TTL : undefined,

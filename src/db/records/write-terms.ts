@@ -55,7 +55,7 @@ export function termsOf(local: LocalShard, context: Context, options: WriteOptio
   const named = (): WriteTerms["seen"] =>
     causalContext === undefined ? "blind" : local.tokens.openContext(options, causalContext);
   const seen = claim ? { dots: [] } : named();
-  const life = ttlMs === undefined ? undefined : lifeOf(local, ttlMs);
+  const life = ttlMs === undefined ? undefined : lifeOf(ttlMs);
   const { caller, requestId } = context;
   const judge = judgeOf(local, caller, options);
   return {

@@ -1,5 +1,4 @@
 import { EVERYWHERE, type Shard } from "../../cluster/placement/shard-map.ts";
-import { requireFeature } from "../../kernel/features.ts";
 import type { RowKey } from "../../storage/store.ts";
 import type { Context } from "../context.ts";
 import { checkBucket, checkKey } from "../keys.ts";
@@ -22,8 +21,6 @@ export function atOneShard<I, O>(
   const first = find();
   if (isHere(first)) return router.one(first, op, context, input, options);
   const send = async (shard: Shard): Promise<O> => {
-    if (!isHere(shard))
-      requireFeature(router.everywhere.plane.state, "remoteRecords", "records in a shard of other nodes");
     const session = (await router.sessions.shortened(context.session)) ?? context.session;
     return router.one(shard, op, { ...context, session }, input, options);
   };

@@ -3,7 +3,6 @@ import { decodeRow, encodePartialRow, type Row } from "../../../crdt/index.ts";
 import { Moved } from "../../cluster/placement/rpc/shard-rpc.ts";
 import { EVERYWHERE, type Shard } from "../../cluster/placement/shard-map.ts";
 import { fromBase64Url, toBase64Url } from "../../kernel/bytes.ts";
-import { hasFeature } from "../../kernel/features.ts";
 import { parseBody } from "../../runtime/transport/frames.ts";
 import { Principal } from "../../security/auth/principal.ts";
 import type { RowKey } from "../../storage/store.ts";
@@ -46,7 +45,7 @@ export function contextOf(writer: Writer): Context {
   return writer ? { caller: writer.caller, requestId: writer.id, from: "" } : OWN;
 }
 
-/** The rows of buckets with or without a home. Callers check rights. Each call throws 409 `has-a-home` below feature level 4. */
+/** The rows of buckets with or without a home. Callers check rights. */
 export class RoutedRows {
   /** This node's replica of the buckets without a home: its readiness, and its commits. */
   readonly everywhere: Rows;
@@ -79,11 +78,11 @@ export class RoutedRows {
       const shardKeys = keys?.filter((key) => router.shardOf({ bucket, key }).number === shard.number);
       return shardKeys?.length === 0 ? null : router.one(shard, MEET_LEVEL, OWN, { bucket, keys: shardKeys });
     };
-    await this.#reading(bucket, () => Promise.all(shardsOfPrefix(router, bucket, "").map(meetAt)));
+    await this.#reading(() => Promise.all(shardsOfPrefix(router, bucket, "").map(meetAt)));
   }
 
   read({ bucket, key }: RowKey): Promise<Row> {
-    return this.#reading(bucket, () =>
+    return this.#reading(() =>
       this.#router.one(this.#router.shardOf({ bucket, key }), READ, OWN, { bucket, key }),
     );
   }
@@ -99,7 +98,7 @@ export class RoutedRows {
         const { keys, next } = await pageAt(shard, from, size.limit);
         return { entries: keys.map((key) => [key, key]), next };
       };
-    return this.#reading(bucket, async () => {
+    return this.#reading(async () => {
       const shards = shardsOfPrefix(router, bucket, prefix);
       const [only] = shards;
       if (only && shards.length === 1) return pageAt(only, after, limit);
@@ -112,7 +111,7 @@ export class RoutedRows {
   page(bucket: string, prefix: string, after: string | undefined, limit: number = PAGE_KEYS): Promise<RowPage> {
     const router = this.#router;
     const size = { limit, maxBytes: PAGE_BYTES };
-    return this.#reading(bucket, async () => {
+    return this.#reading(async () => {
       const rowsByKey = new Map<string, Row>();
       const scanOf =
         (shard: Shard): Scan =>
@@ -146,7 +145,6 @@ export class RoutedRows {
     const writeAt = ([shard, shardChanges]: readonly [Shard, readonly PlainChange[]]): Promise<null> =>
       router.one(shard, WRITE, context, { changes: shardChanges, isOfClient: writer !== null }, { mayRepeat: true });
     const once = async (): Promise<void> => {
-      for (const { bucket } of changes) this.#mustBeServed(bucket);
       const [last, ...others] = [...Map.groupBy(changes, (change) => router.shardOf(change).number).values()].map(
         (shardChanges) => [router.shardOf(shardChanges[0] as PlainChange), shardChanges] as const,
       );
@@ -156,14 +154,10 @@ export class RoutedRows {
     await retryIfMoved(once);
   }
 
-  async #reading<T>(bucket: string, read: () => Promise<T>): Promise<T> {
-    this.#mustBeServed(bucket);
+  async #reading<T>(read: () => Promise<T>): Promise<T> {
     return this.#router.everywhere.plane.state?.homes.size ? whileUnmoved(this.#router, read) : read();
   }
 
-  #mustBeServed(bucket: string): void {
-    if (!hasFeature(this.#router.everywhere.plane.state, "gatewayHomes")) this.everywhere.mustLiveHere(bucket);
-  }
 }
 
 // ---- at the holder

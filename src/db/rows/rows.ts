@@ -1,7 +1,5 @@
 import type { Cell, Dot, Row } from "../../../crdt/index.ts";
 import { Moved } from "../../cluster/placement/rpc/shard-rpc.ts";
-import { homeOf } from "../../core/metadata/homes.ts";
-import { hasFeature } from "../../kernel/features.ts";
 import { MAX_CHARACTER } from "../../kernel/max-character.ts";
 import { ProblemError } from "../../kernel/problem-error.ts";
 import type { PartitionSeen } from "../../replica/api.ts";
@@ -96,12 +94,7 @@ export class Rows {
 
   /** A gateway that read from the wrong replica would report existing records as missing. */
   mustLiveHere(bucket: string): void {
-    const { state } = this.#local.plane;
-    const home = state && homeOf(state, bucket);
-    if (!state || this.livesHere(bucket)) return;
-    if (!home || hasFeature(state, "gatewayHomes")) throw new Moved();
-    const why = `bucket ${bucket} lives in home ${home.home}, and this gateway serves such buckets only after starling upgrade finalize`;
-    throw new ProblemError("has-a-home", why, { status: 409 });
+    if (this.#local.plane.state && !this.livesHere(bucket)) throw new Moved();
   }
 
   /** Waits until this node meets the bucket's default read level. Throws 503 `level-not-met`.

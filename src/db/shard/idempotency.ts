@@ -43,22 +43,19 @@ interface CachedResponse {
  *  (replica/idempotency/deduplication.ts). */
 export class Idempotency {
   readonly #sha256: Sha256;
-  readonly #mustSupportKeys: () => void;
   readonly #running = new Set<string>();
   /** Replayed verbatim. If a response was evicted, or another node gave it, a retry gets the record's current state. */
   #responses: LruMap<string, CachedResponse>;
   #shard = 0;
 
-  /** @param mustSupportKeys throws an InputError while the cluster doesn't support idempotency keys yet */
-  constructor(sha256: Sha256, mustSupportKeys: () => void, sizes: MemorySizes = sizesOf()) {
+  constructor(sha256: Sha256, sizes: MemorySizes = sizesOf()) {
     this.#responses = new LruMap(sizes.responseCacheBytes);
     this.#sha256 = sha256;
-    this.#mustSupportKeys = mustSupportKeys;
   }
 
   /** An instance for a shard, sharing the cache. Only the replica that gave a response replays it, because it names that replica's dots. */
   of(shard: number): Idempotency {
-    const ofShard = new Idempotency(this.#sha256, this.#mustSupportKeys);
+    const ofShard = new Idempotency(this.#sha256);
     ofShard.#responses = this.#responses;
     ofShard.#shard = shard;
     return ofShard;
@@ -89,7 +86,6 @@ export class Idempotency {
 
   #nameOf({ idempotencyKey: name }: Context): string | null {
     if (name === undefined) return null;
-    this.#mustSupportKeys();
     if (name === "" || name.length > NAME_CHARS_MAX)
       throw new InputError("bad-idempotency-key", `an Idempotency-Key has 1 to ${NAME_CHARS_MAX} characters`);
     return name;

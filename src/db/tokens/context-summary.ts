@@ -15,7 +15,7 @@ import { readSeen, writeSeen } from "./vector-codec.ts";
 // runs had written to the record's partition before the record was read. The reader has seen each of those values, or
 // it was removed already. replica/types/vector-summary.ts explains summaries, with an example.
 
-export type ContextSummaries = Pick<VectorSummaries, "areInUse" | "ofPartition" | "inPartition">;
+export type ContextSummaries = Pick<VectorSummaries, "ofPartition" | "inPartition">;
 
 /** @param read the row's partition, with a vector that covers no write which the row is missing */
 export function writeContextSummary(out: Writer, summaries: ContextSummaries, row: Row, read: PartitionSeen): void {

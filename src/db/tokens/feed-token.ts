@@ -3,25 +3,18 @@ import { InputError } from "../../kernel/assert.ts";
 import { type Reader, utf8, Writer } from "../../kernel/bytes.ts";
 import { fnv1a } from "../../kernel/hashing.ts";
 import { parseActorId } from "../../kernel/ids.ts";
-import {
-  asOneWriter,
-  type FeedPosition,
-  type PartitionSeen,
-  type WriterSums,
-  writerSumsOf,
-} from "../../replica/api.ts";
+import type { FeedPosition, PartitionSeen, WriterSums } from "../../replica/api.ts";
 import { type RuleRange, rangesFingerprint, under } from "../../security/auth/covered-keys.ts";
 import type { Principal } from "../../security/auth/principal.ts";
 import type { RowKey } from "../../storage/store.ts";
 import type { Tokens } from "./tokens.ts";
 
 // A token of `/v1/changes` records for each partition up to where its changes were sent. To resume, a stream needs a few more numbers,
-// called facts here. The token stores them as if they belonged to partitions with numbers that no cluster has. Versions that don't know
-// these facts skip them, so a reader may move between versions while a cluster is upgraded.
+// called facts here. The token stores them as if they belonged to partitions with numbers that no cluster has.
 //
-// From feature level 5 on, a vector summary stands for the earlier runs (replica/types/vector-summary.ts). Below, a
-// token omits ended runs. With about thirty writers those vectors no longer fit, and a *short* token has one sum for
-// each writer, stored as further facts (replica/read/writer-sums.ts).
+// A vector summary stands for the earlier runs (replica/types/vector-summary.ts). Clients may still have two forms that
+// levels below 5 issued. One omits ended runs. The other is *short*: it has one sum for each writer, stored as further
+// facts (replica/read/writer-sums.ts).
 
 /** More partitions than a cluster can have. */
 const AHEAD = 2 ** 15;
@@ -62,38 +55,14 @@ export function policyHash(policyTag: string): number {
   return fnv1a(utf8(policyTag));
 }
 
-/** Returns null if the token would be too long. */
-export function feedToken(tokens: Pick<Tokens, "feed">, scope: Scope, checkpoint: FeedCheckpoint): string | null {
-  return tokens.feed([
-    ...checkpoint.reached.seen.filter(({ vector }) => vector.size > 0),
-    ...besidesSeen(scope, checkpoint),
-  ]);
-}
-
 /** The token of a position whose vectors `VectorSummaries.shorten` has made. Returns null if it would be too long. */
-export function feedTokenWithSummary(
-  tokens: Pick<Tokens, "feedOfFacts">,
+export function feedToken(
+  tokens: Pick<Tokens, "feed">,
   scope: Scope,
   checkpoint: FeedCheckpoint,
   short: readonly PartitionSeen[],
 ): string | null {
-  return tokens.feedOfFacts([...short.filter(({ vector }) => vector.size > 0), ...besidesSeen(scope, checkpoint)]);
-}
-
-/** Needs the feature `shortTokens`. Returns null only while the reader has seen very many writes that this node is missing. */
-export function shortFeedToken(
-  tokens: Pick<Tokens, "feedOfFacts">,
-  scope: Scope,
-  checkpoint: FeedCheckpoint,
-): string | null {
-  const tokenOf = ({ dots, hash }: WriterSums): string | null =>
-    tokens.feedOfFacts([
-      ...besidesSeen(scope, checkpoint),
-      ...hash.flatMap((word, i) => factAt(HASH + i, 1 + word)),
-      ...[...dots].flatMap(([writer, sum]) => factAt(SUMS + writer, sum)),
-    ]);
-  const sums = writerSumsOf(checkpoint.reached.seen);
-  return tokenOf(sums) ?? tokenOf(asOneWriter(sums));
+  return tokens.feed([...short.filter(({ vector }) => vector.size > 0), ...besidesSeen(scope, checkpoint)]);
 }
 
 function besidesSeen(scope: Scope, { reached, policies }: FeedCheckpoint): PartitionSeen[] {

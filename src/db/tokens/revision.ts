@@ -10,7 +10,6 @@ import {
 } from "../../../crdt/index.ts";
 import { latest, originOf } from "../../core/conflicts/orderings.ts";
 import { compareText, Writer } from "../../kernel/bytes.ts";
-import { levelWith } from "../../kernel/features.ts";
 
 // The revision of a record identifies what clients wrote to it. Its dots can't: nodes replace them when they transfer shares of a bounded
 // counter, and when they move a bucket. So a revision is computed from what these rewrites preserve: each value's timestamp, the dot of
@@ -102,7 +101,7 @@ function writeCounter(out: Writer, cells: readonly Cell[]): void {
   }
   const { hlc } = latest(cells).stamp;
   out.uint(hlc.ms).uint(hlc.counter);
-  for (const sums of countedAgain(cells, levelWith("pastSums"))) writeContent(out, rejoined(sums));
+  for (const sums of countedAgain(cells)) writeContent(out, rejoined(sums));
 }
 
 /** A 64-bit hash. SHA-256 of each cell would take longer than the write. It guards only against accidental collisions: anyone who could

@@ -13,10 +13,11 @@ import { readSeen, writeSeen } from "./vector-codec.ts";
 // position can do so unless its log was truncated, emptied or rolled back. Another holder can if its log passed through the same vectors.
 
 const HASH_BYTES = 8;
-/** From feature level 5 on, the hash is the vectors' digest, which doesn't visit each run. One more byte tells it from a hash of their bytes. */
+/** The hash is the vectors' digest, which doesn't visit each run. One more byte tells it from the hash of their bytes, which
+ *  the tokens of levels below 5 have. */
 const DIGEST_BYTES = HASH_BYTES + 1;
 
-type PositionSummaries = Pick<VectorSummaries, "areInUse" | "shorten" | "digestOf">;
+type PositionSummaries = Pick<VectorSummaries, "shorten" | "digestOf">;
 
 function hashOf(sha256: Sha256, seen: readonly PartitionSeen[], summaries?: PositionSummaries | false): Uint8Array {
   return summaries
@@ -46,7 +47,7 @@ export function shardPositionOf(
   const seen = seenBytes(summaries?.shorten(reached.seen) ?? reached.seen);
   const vectors = new Writer().raw(seen).raw(seenBytes(reached.ahead)).finish();
   const times = { endsMs: Math.floor(reached.endsMs), latestMs: Math.ceil(reached.latestMs) };
-  const short = { dots: dotsIn(reached.seen), hash: hashOf(sha256, reached.seen, summaries?.areInUse && summaries) };
+  const short = { dots: dotsIn(reached.seen), hash: hashOf(sha256, reached.seen, summaries) };
   return { ...times, policies, vectors, ...short, isAhead: reached.ahead.length > 0 };
 }
 

@@ -13,7 +13,6 @@ import {
 } from "../../../crdt/index.ts";
 import { InputError, present } from "../../kernel/assert.ts";
 import { EMPTY_BYTES, fromBase64Url, Reader, utf8, Writer } from "../../kernel/bytes.ts";
-import { hasFeature } from "../../kernel/features.ts";
 import type { Sha256 } from "../../kernel/hashing.ts";
 import { equalMacs, MAC_BYTES, Mac } from "../../kernel/mac.ts";
 import { type Abridged, type PartitionSeen, RetiredActors, type RunsBefore, type Unnamed } from "../../replica/api.ts";
@@ -58,8 +57,8 @@ const MAX_RECEIPT_CHARS = 2_048;
 export const MAX_SESSIONS = 16;
 
 const VERSION = 1;
-/** The version of a feed token that covers ended runs: it begins with the point up to which the reader has seen all their writes. Used
- *  from feature level 3 on. */
+/** The version of a feed token that covers ended runs: it begins with the point up to which the reader has seen all their writes.
+ *  Only levels 3 and 4 have issued it. */
 const VERSION_ENDED = 2;
 /** The version of a session token that names runs by their random bytes. */
 const VERSION_ABBREVIATED = 3;
@@ -85,8 +84,6 @@ export interface TokensParts {
   readonly summaries?: ContextSummaries;
   /** The shard that creates and reads the tokens. If absent, the tokens are for the data that every node holds. */
   readonly shard?: { readonly number: number; readonly index: number };
-  /** The cluster's current level. If absent, contexts name no ids. */
-  readonly featureLevel?: () => number;
 }
 
 /** Creates and parses the opaque tokens that clients send back: contexts, sessions, cursors, feed tokens and receipts. Each has a version,
@@ -104,12 +101,8 @@ export class Tokens {
   readonly #base: number;
   /** The prefix of each context of a home, because a context's dots mean nothing in another home. Only its ids do. */
   readonly #home: string;
-  readonly #hasValueIds: () => boolean;
-  readonly #hasCompactNames: () => boolean;
 
   constructor(parts: TokensParts) {
-    this.#hasValueIds = () => hasFeature({ featureLevel: parts.featureLevel?.() ?? 0 }, "valueIds");
-    this.#hasCompactNames = () => hasFeature({ featureLevel: parts.featureLevel?.() ?? 0 }, "compactNames");
     const { number = 0, index = 0 } = parts.shard ?? {};
     this.#base = number * SHARD_PARTITIONS;
     this.#home = number === 0 ? "" : `${number - index}${HOME_SEPARATOR}`;
@@ -141,7 +134,7 @@ export class Tokens {
 
   #withSummary(key: RowKey, row: Row, read: PartitionSeen | undefined): string | null {
     const summaries = this.#summaries;
-    return read && summaries?.areInUse
+    return read && summaries
       ? this.#listed(key, (out) => writeContextSummary(out, summaries, row, read), SUMMARY)
       : null;
   }
@@ -151,7 +144,7 @@ export class Tokens {
   }
 
   #context(key: RowKey, row: Row, fingerprint: string | undefined): string | null {
-    const isPlain = !this.#needsNames(row);
+    const isPlain = !needsNames(row);
     const token =
       isPlain && fingerprint !== undefined ? fingerprintedToken(row, fingerprint) : this.#ofCells(key, row, isPlain);
     if (token !== null) return token;
@@ -160,10 +153,6 @@ export class Tokens {
     const covered = this.#draft("context", contextScope(key));
     vector.write(covered.out.u8(VERSION).u8(VECTOR));
     return this.#signIfFits(covered);
-  }
-
-  #needsNames(row: Row): boolean {
-    return this.#hasValueIds() && needsNames(row);
   }
 
   #ofCells(key: RowKey, row: Row, isPlain: boolean): string | null {
@@ -180,12 +169,12 @@ export class Tokens {
         write(out, row, dots);
       };
     const token = this.#listed(key, withNames(writeNames), NAMED);
-    return token ?? (this.#hasCompactNames() ? this.#listed(key, withNames(writeCompactNames), COMPACT_NAMES) : null);
+    return token ?? this.#listed(key, withNames(writeCompactNames), COMPACT_NAMES);
   }
 
   /** A token for a client that knows only these cells of a row. Null if there are too many. */
   contextOfCells(key: RowKey, row: Row): string | null {
-    return this.#withHomePrefix(this.#ofCells(key, row, !this.#needsNames(row)));
+    return this.#withHomePrefix(this.#ofCells(key, row, !needsNames(row)));
   }
 
   /** A token for a client that knows only these dots of a row. Null if there are too many: a vector would cover dots that the
@@ -208,12 +197,10 @@ export class Tokens {
   /** Reads a context token. Throws InputError `bad-context` for anything that no node of this cluster made for this key. */
   openContext(key: RowKey, token: string): CausalContext {
     const isOfHome = this.isOfThisHome(token);
-    if (!isOfHome && !this.#hasValueIds()) throw new InputError("bad-context", OTHER_HOME);
     const text = token.slice(token.indexOf(HOME_SEPARATOR) + 1);
     const fingerprintAt = text.indexOf(FINGERPRINT_SEPARATOR);
     if (fingerprintAt >= 0) {
       const dots = this.#openFingerprinted(key, text.slice(0, fingerprintAt), text.slice(fingerprintAt + 1));
-      if (!this.#hasValueIds()) return { dots };
       // Below feature level 5, records with counters got this form, too.
       const unnamed = { source: "context", dots } as const;
       return isOfHome ? { dots, ids: NO_IDS, unnamed } : { ...byIds(dots), unnamed };
@@ -236,7 +223,7 @@ export class Tokens {
 
   #byDots(dots: readonly Dot[], named?: ReturnType<typeof readNames>): CausalContext {
     if (named) return { dots, names: named.counters, ids: named.ids };
-    return this.#hasValueIds() ? { dots, ids: NO_IDS } : { dots };
+    return { dots, ids: NO_IDS };
   }
 
   /** The bytes are checked by their hash before they are read, because a few bytes can name a million dots. */
@@ -276,7 +263,7 @@ export class Tokens {
     return this.#signIfFits(token, MAX_TOKEN_CHARS);
   }
 
-  /** Like `session`, but a fifth of the size, for a session that has seen many writers. Needs the feature `shortTokens`. */
+  /** Like `session`, but a fifth of the size, for a session that has seen many writers. */
   abbreviatedSession(seen: readonly PartitionSeen[]): string | null {
     if (this.#hasTooManyRuns(seen)) return null;
     const vectors = seen.map((partitionSeen) => this.#unended(partitionSeen));
@@ -301,27 +288,7 @@ export class Tokens {
   }
 
   /** A token for the changes that a reader has received. Null if it is too long. */
-  feed(seen: readonly PartitionSeen[]): string | null {
-    const token = this.#draft("feed", "");
-    const vectors: VersionVector[] = [];
-    for (const { partition, vector } of seen) vectors[partition] = vector;
-    const fullySeen = this.#endedRuns.seenWhole(vectors);
-    if (fullySeen.length === 0) writeSeen(token.out.u8(VERSION), seen);
-    else {
-      token.out.u8(VERSION_ENDED).uint(fullySeen.length);
-      for (const { node, beforeMs, edition } of fullySeen) token.out.text(node).uint(beforeMs).uint(edition);
-      // The token also names writes that this node is missing, even of ended runs: those were lost when a disk was rolled back.
-      const partitions = this.#endedRuns.vectors().length;
-      const besides = seen.map(({ partition, vector }) =>
-        partition < partitions ? this.#endedRuns.besides(fullySeen, vector) : vector.entries(),
-      );
-      writeSeen(token.out, seen, besides);
-    }
-    return this.#signIfFits(token, MAX_FEED_CHARS);
-  }
-
-  /** A feed token that holds only these entries, and says nothing of ended runs. Null if it is too long. */
-  feedOfFacts(facts: readonly PartitionSeen[]): string | null {
+  feed(facts: readonly PartitionSeen[]): string | null {
     const token = this.#draft("feed", "");
     writeSeen(token.out.u8(VERSION), facts);
     return this.#signIfFits(token, MAX_FEED_CHARS);

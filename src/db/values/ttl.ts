@@ -1,9 +1,7 @@
 import { InputError } from "../../kernel/assert.ts";
-import { requireFeature } from "../../kernel/features.ts";
 import { parseTimeMs } from "../../kernel/parse-time.ts";
 import type { ClientWrite } from "../../replica/api.ts";
 import { parseDurationMs } from "../../runtime/config/units.ts";
-import type { DatabaseDeps } from "../deps.ts";
 
 // Parses and checks the TTLs and expiry times that clients give to records.
 
@@ -27,20 +25,14 @@ function checkTtlMs(ttlMs: number): number {
   return ttlMs;
 }
 
-/** The lifetime that a write gives its record. Throws `level-not-final` if some nodes couldn't read it. */
-export function lifeFrom(local: Pick<DatabaseDeps, "plane">, ttl: string | undefined): Pick<ClientWrite, "life"> {
-  return ttl === undefined ? {} : { life: lifeOf(local, ttl === "none" ? null : parseTtlMs(ttl)) };
+/** The lifetime that a write gives its record. */
+export function lifeFrom(ttl: string | undefined): Pick<ClientWrite, "life"> {
+  return ttl === undefined ? {} : { life: lifeOf(ttl === "none" ? null : parseTtlMs(ttl)) };
 }
 
 /** Like `lifeFrom`, for a TTL in milliseconds. Null: the record never expires. */
-export function lifeOf(local: Pick<DatabaseDeps, "plane">, ttlMs: number | null): { readonly ttlMs: number } | null {
-  const lifetime = ttlMs === null ? null : { ttlMs: checkTtlMs(ttlMs) };
-  checkExpirySupported(local);
-  return lifetime;
-}
-
-export function checkExpirySupported({ plane }: Pick<DatabaseDeps, "plane">): void {
-  requireFeature(plane.state, "expiry", "records that end");
+export function lifeOf(ttlMs: number | null): { readonly ttlMs: number } | null {
+  return ttlMs === null ? null : { ttlMs: checkTtlMs(ttlMs) };
 }
 
 /** Reads an expiry time, which must name its zone. Throws InputError `bad-expires`. */

@@ -24,8 +24,6 @@ export interface DocumentsOptions {
   readonly timers: Timers;
   /** Where the libraries run; in this thread if absent. */
   readonly engines?: Engines | undefined;
-  /** Throws an InputError while documents can't be edited. */
-  readonly mayEdit: () => void;
   readonly limits: { readonly documentBytes: number; readonly openDocuments: number };
 }
 
@@ -130,7 +128,6 @@ export class Documents implements Engines {
     const isOwn = (part: Part): boolean => part.engine === engine;
     return {
       limits,
-      mayEdit: this.#options.mayEdit,
       enter: (room) => this.#enter(room),
       left: (room) => void this.#loaded.delete(room),
       read: async (key) => {

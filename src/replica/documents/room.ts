@@ -30,7 +30,6 @@ import { type Engine, isComplete, isNoBase, type OpenDocument, updatesOf } from 
 
 export interface RoomHost extends DocumentDisk {
   readonly limits: { readonly documentBytes: number };
-  mayEdit(): void;
   write(request: EditRequest): Promise<WriteResult>;
   /** Called before each use of a room's memory. Throws Unavailable if the node can't load another document. */
   enter(room: Room): void;
@@ -253,7 +252,6 @@ export class Room {
     this.#writing += 1;
     try {
       const [memory, batch] = await this.#withMemory(async (now) => {
-        this.#host.mayEdit();
         return [now, await apply(now)] as const;
       });
       if (batch) return await batch.written;

@@ -1,8 +1,7 @@
+import { type NodeId } from "../../kernel/ids.ts";
 import { countersToMerge, type Row } from "../../../crdt/index.ts";
-import { hasFeature } from "../../kernel/features.ts";
 import type { Commit, RowKey } from "../../storage/store.ts";
 import { dueBucket, dueKey } from "../expiry/expiry-index.ts";
-import type { ReplicaSet } from "../types/replica-set.ts";
 
 // A secondary index of the records in which this node has shares to merge, so that it finds them after a start without
 // a scan. Like the expiry index, each node builds it from its own records, in the transactions that change them.
@@ -19,9 +18,8 @@ export function mergeRows(
   record: RowKey & { readonly slot: number },
   before: Row,
   after: Row,
-  { self, featureLevel }: Pick<ReplicaSet, "self" | "featureLevel">,
+  self: NodeId,
 ): readonly IndexRow[] {
-  if (!hasFeature({ featureLevel }, "shareMerges")) return NONE;
   // The index row is written again with each change, because the record may be older than the index.
   const isDue = countersToMerge(after, self).length > 0;
   if (!isDue && countersToMerge(before, self).length === 0) return NONE;

@@ -1,5 +1,4 @@
 import { boundedIn, type Dot, type Row, samePath } from "../../../crdt/index.ts";
-import { hasFeature } from "../../kernel/features.ts";
 import type { ClientWrite } from "../types/records.ts";
 import type { ReplicaSet } from "../types/replica-set.ts";
 
@@ -7,7 +6,7 @@ import type { ReplicaSet } from "../types/replica-set.ts";
 
 type Op = ClientWrite["ops"][number];
 
-type Owners = Pick<ReplicaSet, "featureLevel" | "others" | "mayBeMore">;
+type Owners = Pick<ReplicaSet, "others" | "mayBeMore">;
 
 function createsStock(op: Op): boolean {
   return "slot" in op && op.slot.op === "bound";
@@ -15,7 +14,7 @@ function createsStock(op: Op): boolean {
 
 /** False if the request's new counters are open at once. The only owner can have no rival. */
 function needsOpening({ stockOpening }: ClientWrite, owners: Owners): boolean {
-  if (stockOpening === "at once" || !hasFeature(owners, "stockOpening")) return false;
+  if (stockOpening === "at once") return false;
   return owners.others.length > 0 || owners.mayBeMore();
 }
 

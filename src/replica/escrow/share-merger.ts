@@ -1,5 +1,4 @@
 import { countersToMerge, type Op, type Row, type VersionVector } from "../../../crdt/index.ts";
-import { hasFeature } from "../../kernel/features.ts";
 import { PeriodicTask } from "../../runtime/async/periodic-task.ts";
 import type { Env } from "../../runtime/env/env.ts";
 import type { RowKey, Store } from "../../storage/store.ts";
@@ -79,9 +78,9 @@ export class ShareMerger {
 
   /** Resolves with the time until the next step. */
   async #step(): Promise<number> {
-    const { owners, pipeline } = this.#options;
+    const { pipeline } = this.#options;
     if (!this.#round && this.#queue.size === 0 && !this.#needsScan && this.#scanned === undefined) return IDLE_MS;
-    if (!hasFeature(owners, "shareMerges") || !pipeline.runs.isLevel()) return POLL_MS;
+    if (!pipeline.runs.isLevel()) return POLL_MS;
     this.#round ??= await this.#begin();
     const { requests, vectors } = this.#round;
     if (![...vectors].every(([partition, vector]) => pipeline.runs.hasAllReached(partition, vector))) return POLL_MS;

@@ -1,6 +1,5 @@
 import { boundedIn, type Op, type Row } from "../../../crdt/index.ts";
 import { InputError } from "../../kernel/assert.ts";
-import { requireFeature } from "../../kernel/features.ts";
 import { LinkError } from "../../runtime/transport/link.ts";
 import { callRpc, type ResponseOf } from "../../runtime/transport/rpc.ts";
 import type { RowKey } from "../../storage/store.ts";
@@ -53,7 +52,6 @@ export class StockReclaim {
   async inCluster(isDryRun: boolean): Promise<Reclaimed> {
     const { owners } = this.#options;
     owners.mustServe();
-    requireFeature(owners, "duplicates", "reclaimed shares");
     for (const id of owners.past?.members.keys() ?? [])
       if (!owners.all.some((owner) => owner.id === id)) throw refusal(`${id} is joining or leaving`);
     await this.#catchUp();

@@ -1,6 +1,5 @@
 import { type ActorIndex, type FoldTerms, mayFold, type Row } from "../../../crdt/index.ts";
 import { lastMoveMsOf } from "../../core/metadata/moves.ts";
-import { hasFeature } from "../../kernel/features.ts";
 import { type ActorId, startOfActor } from "../../kernel/ids.ts";
 import type { RowKey } from "../../storage/store.ts";
 import { rowId } from "../rows/row-ids.ts";
@@ -32,7 +31,7 @@ const WAITING_MAX = 100_000;
 
 export interface FoldScheduleOptions {
   readonly actors: Pick<ActorIndex, "size" | "startAt">;
-  readonly owners: Pick<ReplicaSet, "all" | "featureLevel" | "past">;
+  readonly owners: Pick<ReplicaSet, "all" | "past">;
   readonly tuning: FoldTuning;
   /** A lower bound on the true time (wall ms). */
   readonly earliestNowMs: () => number;
@@ -54,9 +53,8 @@ export class FoldSchedule {
   /** All runs that began before the result had stopped counting at this time. Zero if no run had.
    *  @param mostOwners at least as many as the replica has had at any time since */
   #endedBeforeMs(atMs: number, mostOwners: number): number {
-    const { actors, owners, tuning } = this.#options;
+    const { actors, tuning } = this.#options;
     const starts = this.#starts;
-    if (!hasFeature(owners, "folds")) return 0;
     if (starts.length < actors.size) {
       while (starts.length < actors.size) starts.push(actors.startAt(starts.length));
       starts.sort((a, b) => a - b);

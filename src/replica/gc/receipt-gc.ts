@@ -5,7 +5,7 @@ import { commitOf } from "../../storage/store.ts";
 import type { ExpiryFilter } from "../expiry/expiry-filter.ts";
 import { ExpiryHorizon, type ExpiryHorizonOptions } from "../expiry/expiry-horizon.ts";
 import { bucketOfDay, DAY_MS, DAYS, dayOf, REPEAT_MS, readReceipt } from "../idempotency/receipts.ts";
-import { forgottenBucket } from "../legacy/old-receipts.ts";
+import { forgottenBucket } from "../old-formats/old-receipts.ts";
 import { recordOfAuxRow } from "../rows/aux-rows.ts";
 import type { Partition } from "../rows/partitions.ts";
 import type { Pipeline } from "../write/pipeline.ts";

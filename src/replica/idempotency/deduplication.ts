@@ -23,7 +23,7 @@ import {
 import { InputError } from "../../kernel/assert.ts";
 import { equalBytes, toHex } from "../../kernel/bytes.ts";
 import type { RowKey, StoredRow } from "../../storage/store.ts";
-import { addedSince, owedIn } from "../legacy/old-entries.ts";
+import { addedSince, owedIn } from "../old-formats/old-entries.ts";
 import { type KeyLocation, rowId } from "../rows/row-ids.ts";
 import type { ClientWrite, IdempotentWrite } from "../types/records.ts";
 import {
@@ -247,16 +247,15 @@ export class Receipts {
     return this.#changed.get(id)?.receipt ?? below ?? this.#known.get(id) ?? null;
   }
 
-  /** Records that a request was applied here. Returns the receipt with all its known duplicates.
-   *  @param mayNoteDuplicates true if all members read rows that know of duplicates */
-  note(place: KeyLocation, receipt: Receipt, mayNoteDuplicates: boolean): Receipt {
+  /** Records that a request was applied here. Returns the receipt with all its known duplicates. */
+  note(place: KeyLocation, receipt: Receipt): Receipt {
     const id = requestAt(place, receipt.idempotencyKey);
     const known = this.#get(id);
     if (!known) return this.#write(id, place, receipt);
     const joined = joinReceipts(known, receipt);
     if (joined.duplicates.length === known.duplicates.length) return known;
     const [surviving, ...others] = joined.duplicates;
-    const isOwed = !mayNoteDuplicates || joined.duplicates.some(({ values }) => values === "owed");
+    const isOwed = joined.duplicates.some(({ values }) => values === "owed");
     if (!surviving || !isOwed) return this.#write(id, place, joined);
     const after = { actor: surviving.actor, seq: surviving.last };
     for (const duplicate of others)
@@ -293,9 +292,9 @@ export class Receipts {
     return this.#doubled.splice(0);
   }
 
-  rows(nowMs: number, mayNoteDuplicates: boolean): StoredRow[] {
+  rows(nowMs: number): StoredRow[] {
     return [...this.#changed.values()].map(({ place, receipt }) =>
-      receiptRow(place, receipt, nowMs, mayNoteDuplicates),
+      receiptRow(place, receipt, nowMs),
     );
   }
 }

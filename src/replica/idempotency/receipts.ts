@@ -3,7 +3,7 @@ import { assert, InputError } from "../../kernel/assert.ts";
 import { Reader, toHex, Writer } from "../../kernel/bytes.ts";
 import { parseActorId } from "../../kernel/ids.ts";
 import type { RowKey, StoredRow } from "../../storage/store.ts";
-import { encodeOld, OLD_VERSION, oldBuckets, oldKeys, readOld } from "../legacy/old-receipts.ts";
+import { OLD_VERSION, oldBuckets, oldKeys, readOld } from "../old-formats/old-receipts.ts";
 import { auxPrefix } from "../rows/aux-rows.ts";
 import type { KeyLocation } from "../rows/row-ids.ts";
 import { type Receipt, type ReceiptCount, type ReceiptDuplicate, readPath, writePath } from "./receipt-fields.ts";
@@ -67,14 +67,12 @@ function keysOfDays(record: RowKey, id: string, days: readonly number[], atMs: n
   return days.map((day) => ({ bucket: bucketOfDay(dayOf(atMs) + day), key }));
 }
 
-/** @param mayNoteDuplicates true if all members read receipts of several entries, and look for them here */
-export function receiptRow(place: KeyLocation, receipt: Receipt, nowMs: number, mayNoteDuplicates: boolean): StoredRow {
+export function receiptRow(place: KeyLocation, receipt: Receipt, nowMs: number): StoredRow {
   const id = toHex(receipt.idempotencyKey.id);
   const times = receipt.duplicates.map(({ atMs }) => atMs || nowMs);
-  const [here] = mayNoteDuplicates ? keysOfDays(place, id, [0], Math.min(...times)) : oldKeys(place, id, nowMs);
+  const [here] = keysOfDays(place, id, [0], Math.min(...times));
   assert(here !== undefined, "each time has a bucket");
-  const body = mayNoteDuplicates ? encodeReceipt(receipt) : encodeOld(receipt);
-  return { bucket: here.bucket, key: here.key, slot: place.slot, body, conflict: false };
+  return { bucket: here.bucket, key: here.key, slot: place.slot, body: encodeReceipt(receipt), conflict: false };
 }
 
 // ---- bodies

@@ -13,7 +13,7 @@ import type { ShareOwnership } from "../types/share-owners.ts";
 import { Unavailable } from "../types/unavailable.ts";
 import { planBeside, planEdits, planInstead, planRemoval } from "./plan.ts";
 import { type MigratedRecord, MigrationSource, type MigrationSourceOptions, STEP } from "./source.ts";
-import { valuesToCarry } from "./values.ts";
+import { valuesToCarry, type SourceRow } from "./values.ts";
 
 // A replica's side of a bucket migration: the export from the old home, and the idempotent import into the new one.
 
@@ -70,7 +70,7 @@ export class BucketTransfer {
       const plan: Plan = (row, next) =>
         planInstead(
           { row, parts, next },
-          valuesToCarry({ ...from, featureLevel: this.#options.owners.featureLevel }, next.actor),
+          valuesToCarry(from, next.actor),
         );
       writes.push(writeOf(at, attempt, plan));
     }
@@ -96,7 +96,7 @@ export class BucketTransfer {
       const plan: Plan = (row, next) =>
         planBeside(
           { row, parts, next },
-          valuesToCarry({ ...from, featureLevel: this.#options.owners.featureLevel }, next.actor),
+          valuesToCarry(from, next.actor),
         );
       writes.push({ ...writeOf(at, null, plan), idempotencyKey: idempotencyKeyOf(record) });
       writes.push(...record.receipts.map((receipt) => receiptWriteOf(at, null, receipt)));
@@ -185,7 +185,7 @@ function sourceOf(
   { body, parts }: MigratedRecord,
   doubled: readonly Receipt[],
   ended: ReadonlySet<string>,
-): Omit<Parameters<typeof valuesToCarry>[0], "featureLevel"> {
+): SourceRow {
   return { row: rowOf(body), parts: new Map(parts.map((part) => [dotKey(part.dot), part])), doubled, ended };
 }
 

@@ -1,37 +1,7 @@
 import type { Cell, Content, Dot, DotKey, Part, RegisterContent, Row, Stamp } from "../../../crdt/index.ts";
-import {
-  compareDots,
-  countedAgain,
-  documentValue,
-  duplicatedRangesOf,
-  findCells,
-  foldAmong,
-  foldIn,
-  idOf,
-  inOrder,
-  isBefore,
-  isOfCounter,
-  isTombstone,
-  lifeOf,
-  lifetimeIdsOf,
-  NEVER,
-  namesSomething,
-  onceOf,
-  runOf,
-  runsOf,
-  STORES_ID,
-  samePath,
-  slotTypeOf,
-  splitAtDuplicates,
-  stampForAll,
-  toKeep,
-  valuesOf,
-  versionPastDuplicates,
-  withoutHidden,
-} from "../../../crdt/index.ts";
+import { compareDots, documentValue, duplicatedRangesOf, findCells, foldAmong, foldIn, idOf, inOrder, isBefore, isOfCounter, isTombstone, lifeOf, lifetimeIdsOf, NEVER, namesSomething, runOf, runsOf, STORES_ID, samePath, slotTypeOf, stampForAll, toKeep, valuesOf, versionPastDuplicates, withoutHidden } from "../../../crdt/index.ts";
 import { latest, originOf } from "../../core/conflicts/orderings.ts";
 import { InputError } from "../../kernel/assert.ts";
-import { hasFeature, levelWith } from "../../kernel/features.ts";
 import type { ActorId } from "../../kernel/ids.ts";
 import type { Receipt, ReceiptDuplicate } from "../idempotency/receipt-fields.ts";
 import { NOBODY } from "../types/share-owners.ts";
@@ -45,8 +15,8 @@ export interface Value {
   readonly path: readonly string[];
   readonly content: Content;
   readonly stamp: Stamp;
-  /** When the value expires by an expiry cell that covers its dot (wall ms). With the feature `lifetimes`, a value's
-   *  stamp and the changes of the TTL say when it expires, and these are migrated as they are. */
+  /** When the value expires by an expiry cell that covers its dot (wall ms). Only levels below 6 have stored
+   *  such cells. Otherwise a value's stamp and the changes of the TTL say when it expires, and these are migrated as they are. */
   readonly untilMs: number;
   /** Values with the same name here may share a stamp without a change of their expiry. */
   readonly expiryClass?: string | undefined;
@@ -61,7 +31,6 @@ export interface SourceRow {
   readonly doubled: readonly Receipt[];
   /** Runs whose shares of counters with bounds nobody may sell. */
   readonly ended: ReadonlySet<string>;
-  readonly featureLevel: number;
   /** True if values without siblings get a trace too. The policy `json-merge` needs that, because an offline device
    *  knows such a value by its old dot. */
   readonly tracesAll?: boolean;
@@ -70,9 +39,8 @@ export interface SourceRow {
 /** @param heir the run that takes over the shares of counters with bounds that may be sold */
 export function valuesToCarry(source: SourceRow, heir: ActorId): Value[] {
   const { row: stored, parts, doubled, ended } = source;
-  const hasIds = hasFeature(source, "valueIds");
-  // With ids, sums move as they are stored, together with what cancels parts of them. So each count keeps its range.
-  const row = hasIds ? withoutHidden(stored) : onceOf(stored);
+  // Sums move as they are stored, together with what cancels parts of them. So each count keeps its range.
+  const row = withoutHidden(stored);
   const lifetime = lifeOf(row);
   const { cells } = valuesOf(row);
   const twice = doubled.flatMap((receipt) => receipt.duplicates.slice(0, 1));
@@ -100,16 +68,12 @@ export function valuesToCarry(source: SourceRow, heir: ActorId): Value[] {
         content:
           content.kind === "register"
             ? registerOf(cell, row, source.tracesAll ?? false)
-            : hasIds
-              ? withOwnId(cell)
-              : content,
+            : withOwnId(cell),
       });
   }
   for (const { cells: ofGroup, untilMs } of groups.values())
-    if (hasIds && isOfCounter((ofGroup[0] as Cell).content)) values.push(...counterOf(ofGroup, untilMs, stored, twice));
-    else
-      for (const value of joined(ofGroup, untilMs, parts, twice))
-        values.push({ ...value, content: splitAtDuplicates(value.content, value.path, stored.copies) });
+    if (isOfCounter((ofGroup[0] as Cell).content)) values.push(...counterOf(ofGroup, untilMs, stored, twice));
+    else values.push(documentOf(ofGroup, untilMs, parts));
   const changes = lifetime?.changes.map(({ path, content, stamp }) => ({ path, content, stamp, untilMs: NEVER }));
   return [...values, ...(changes ?? []), ...tombstonesOf(stored)];
 }
@@ -127,7 +91,7 @@ function tombstonesOf(stored: Row): Value[] {
     .map(({ path, stamp, content }) => ({ path, stamp, untilMs: NEVER, content: { ...content, isLasting: true } }));
 }
 
-/** The values that stand for a counter without bounds, with the feature `valueIds`. */
+/** The values that stand for a counter without bounds. */
 function counterOf(cells: readonly Cell[], untilMs: number, stored: Row, twice: readonly ReceiptDuplicate[]): Value[] {
   const { path, stamp: last } = latest(cells);
   const stamp = stampForAll(cells, last);
@@ -158,26 +122,13 @@ function isOf({ actor, first, last }: ReceiptDuplicate, dot: Dot): boolean {
   return dot.actor === actor && dot.seq >= first && dot.seq <= last;
 }
 
-/** The one value that stands for all cells of a counter, or of a document. */
-function joined(
-  cells: readonly Cell[],
-  untilMs: number,
-  all: SourceRow["parts"],
-  twice: readonly ReceiptDuplicate[],
-): Value[] {
+/** The one value that stands for all cells of a document. */
+function documentOf(cells: readonly Cell[], untilMs: number, all: SourceRow["parts"]): Value {
   const { path, content, stamp } = latest(cells);
-  if (content.kind !== "document")
-    // The sums keep the ids of their runs, so sums that are migrated twice are counted once.
-    return countedAgain(cells, levelWith("pastSums")).map((sums) => ({
-      path,
-      stamp,
-      untilMs,
-      content: withoutDuplicates(sums, path, twice),
-    }));
   const live = cells.map(({ dot }) => dot);
   const { parts, missing } = documentValue(live, all);
   if (missing.length > 0) throw new InputError("bad-record", "a document came without all of its parts");
-  return [{ path, content, stamp, untilMs, parts }];
+  return { path, content, stamp, untilMs, parts };
 }
 
 function withoutDuplicates(content: Content, path: readonly string[], twice: readonly ReceiptDuplicate[]): Content {

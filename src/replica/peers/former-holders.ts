@@ -7,7 +7,6 @@ import type { CatchUp } from "../snapshot/catch-up.ts";
 import { BulkLink } from "../sync/bulk-link.ts";
 import type { BulkSource, PeerHost } from "../sync/host.ts";
 import { SNAPSHOT_OFFER } from "../sync/messages.ts";
-import type { WithFeatures } from "../sync/vector-exchange.ts";
 
 // Recovery of writes that only a former holder of a shard has, by a snapshot from that node.
 
@@ -21,7 +20,7 @@ type Host = Pick<
   readonly peerListener: Pick<PeerListener, "rpc" | "dialer">;
 };
 
-interface Offer extends WithFeatures {
+interface Offer {
   readonly link: BulkLink;
   readonly timer: Timer;
 }
@@ -37,21 +36,21 @@ export class FormerHolders {
   constructor(host: Host, catchUp: Pick<CatchUp, "offer" | "forget">) {
     this.#host = host;
     this.#catchUp = catchUp;
-    host.peerListener.rpc.handle(SNAPSHOT_OFFER, async ({ floors }, { node, features }) => {
-      await this.#acceptOffer(node as NodeId, features, floors);
+    host.peerListener.rpc.handle(SNAPSHOT_OFFER, async ({ floors }, { node }) => {
+      await this.#acceptOffer(node as NodeId, floors);
       return null;
     });
   }
 
   get sources(): BulkSource[] {
-    return [...this.#offers].map(([node, { link, features }]) => ({ node, features, bulk: () => link.get() }));
+    return [...this.#offers].map(([node, { link }]) => ({ node, bulk: () => link.get() }));
   }
 
   stop(): void {
     for (const node of [...this.#offers.keys()]) this.#end(node);
   }
 
-  async #acceptOffer(node: NodeId, features: readonly string[], encoded: readonly Uint8Array[]): Promise<void> {
+  async #acceptOffer(node: NodeId, encoded: readonly Uint8Array[]): Promise<void> {
     const { env, partitions, vectors } = this.#host;
     if (!this.#host.isOwner(this.#host.node)) throw new InputError("not-holder", "this node doesn't hold the shard");
     if (encoded.length !== partitions.length)
@@ -59,7 +58,7 @@ export class FormerHolders {
     const previous = this.#offers.get(node);
     previous?.timer.cancel();
     const link: BulkLink = previous?.link ?? new BulkLink(env, () => this.#dial(node, link));
-    this.#offers.set(node, { link, features, timer: env.timers.after(OFFER_MS, () => this.#end(node)) });
+    this.#offers.set(node, { link, timer: env.timers.after(OFFER_MS, () => this.#end(node)) });
     const sender = { node, bulk: () => link.get() };
     const floors = await Promise.all(encoded.map((floor, partition) => vectors.decode(sender, partition, floor)));
     if (!this.#offers.has(node)) return;

@@ -1,6 +1,5 @@
 import { type Layout, VersionVector } from "../../../crdt/index.ts";
 import { present } from "../../kernel/assert.ts";
-import { hasFeature } from "../../kernel/features.ts";
 import type { NodeId } from "../../kernel/ids.ts";
 import type { Config } from "../../runtime/config/types.ts";
 import type { Address, Env, Stream, Timer } from "../../runtime/env/env.ts";
@@ -31,12 +30,7 @@ import { InboundPeers } from "../sync/inbound-peers.ts";
 import { REPAIR, ROWS, SNAPSHOT_CLOSE, SNAPSHOT_OPEN, SNAPSHOT_READ } from "../sync/messages.ts";
 import { OutboundPeer } from "../sync/outbound-peer.ts";
 import { RoundSchedule } from "../sync/round-schedule.ts";
-import {
-  READS_SHORT_VECTORS,
-  readsShortVectors,
-  type VectorExchange,
-  type WithFeatures,
-} from "../sync/vector-exchange.ts";
+import { READS_SHORT_VECTORS, type VectorExchange } from "../sync/vector-exchange.ts";
 import type { WanCompression } from "../sync/wan-compression.ts";
 import type { PartitionSeen, PeerHint } from "../types/records.ts";
 import type { ReplicaSet } from "../types/replica-set.ts";
@@ -75,7 +69,6 @@ export interface PeersOptions {
   readonly snapshots: SnapshotServer;
   readonly waiting: VectorWaiters;
   readonly vectors: VectorExchange;
-  readonly readsShortVectors: boolean;
   readonly addressOf: (node: NodeId) => Address | null;
   /** The share of gossip's probes that the node did not answer directly; null if unknown. */
   readonly directLossOf: (node: NodeId) => number | null;
@@ -105,8 +98,7 @@ export class Peers implements PeerHost {
   readonly formerHolders: FormerHolders;
   readonly runs: RunTable;
   readonly vectors: VectorExchange;
-  /** For peers that read the short form of vectors, and for those of earlier releases. */
-  readonly #comparisons: { readonly short: Comparison; readonly long: Comparison };
+  readonly comparison: Comparison;
   readonly watermarks: Watermarks;
   readonly rounds: RoundSchedule;
   readonly #stability: Stability;
@@ -136,7 +128,7 @@ export class Peers implements PeerHost {
     const { cluster, node } = options.config;
     const features = [
       ...(env.packing ? [READS_PACKED] : []),
-      ...(options.readsShortVectors ? [READS_SHORT_VECTORS] : []),
+      READS_SHORT_VECTORS,
     ];
     this.#baseHello = { ...makeHello({ cluster, node, layout }, env.sha256), features };
     this.wanCompression = options.wanCompression;
@@ -144,10 +136,7 @@ export class Peers implements PeerHost {
     const { runs } = options.vectors;
     this.vectors = options.vectors;
     this.runs = runs;
-    this.#comparisons = {
-      short: new Comparison(partitions, env.sha256, (vector) => vector.digest()),
-      long: new Comparison(partitions, env.sha256, (vector) => env.sha256(vector.encode())),
-    };
+    this.comparison = new Comparison(partitions, env.sha256);
     this.#relay = new Relay(this, owners);
     const watermarks = new Watermarks({
       env,
@@ -291,7 +280,7 @@ export class Peers implements PeerHost {
   #inbound(): InboundPeers {
     const { repair, snapshots, startRepair, onHint, owners, waiting } = this.#options;
     const inbound = new InboundPeers(this, {
-      sync: (message, caller) => this.comparisonWith(caller).answer(message),
+      sync: (message) => this.comparison.answer(message),
       hint: onHint,
       watermarks: ({ node }) => this.#watermarksFor(node as NodeId),
       linked: (link, caller) => this.#relay.linked(link, caller),
@@ -302,7 +291,7 @@ export class Peers implements PeerHost {
       },
     });
     inbound.rpc.handle(ROWS, repair.answerRows);
-    inbound.rpc.handle(SNAPSHOT_OPEN, (request, caller) => snapshots.open(request, caller));
+    inbound.rpc.handle(SNAPSHOT_OPEN, (request) => snapshots.open(request));
     inbound.rpc.handle(SNAPSHOT_READ, (request) => snapshots.read(request));
     inbound.rpc.handle(SNAPSHOT_CLOSE, ({ id }) => snapshots.close(id).then(() => null));
     inbound.rpc.handle(REPAIR, () => {
@@ -313,19 +302,12 @@ export class Peers implements PeerHost {
   }
 
   /** Returns the function that makes each next watermark of a new link. */
-  #watermarksFor(caller: NodeId): () => Uint8Array | undefined {
+  #watermarksFor(caller: NodeId): () => Uint8Array {
     const codec = new WatermarkCodec(this.node, this.partitions.length);
-    return () =>
-      hasFeature(this.#options.owners, "watermarks")
-        ? codec.encode(this.watermarks.own(), this.isRelayed(caller) ? this.runs.dotsOf(caller) : 0)
-        : undefined;
+    return () => codec.encode(this.watermarks.own(), this.isRelayed(caller) ? this.runs.dotsOf(caller) : 0);
   }
 
   // ---- PeerHost
-
-  comparisonWith(peer: WithFeatures): Comparison {
-    return readsShortVectors(peer) ? this.#comparisons.short : this.#comparisons.long;
-  }
 
   countsIn(partitions: readonly number[]): boolean {
     return this.#quorumFence.countsIn(partitions);
@@ -333,10 +315,6 @@ export class Peers implements PeerHost {
 
   get sharedGaps(): Gaps | null {
     return isFullMesh(this.#options.owners) ? null : this.#gaps;
-  }
-
-  get hasVectorDiffs(): boolean {
-    return hasFeature(this.#options.owners, "watermarks");
   }
 
   isRelayed(node: NodeId): boolean {
@@ -360,7 +338,7 @@ export class Peers implements PeerHost {
   }
 
   sourcesChanged(): void {
-    if (this.#review || !this.#isStarted || !hasFeature(this.#options.owners, "watermarks")) return;
+    if (this.#review || !this.#isStarted) return;
     const { clock, timers } = this.env;
     this.#review = timers.after(
       Math.max(0, this.#reviewedMs + this.heartbeatMs / REVIEWS - clock.monotonicMs()),

@@ -1,7 +1,6 @@
 import { type ActorIndex, VersionVector } from "../../../crdt/index.ts";
 import { present } from "../../kernel/assert.ts";
 import { Writer } from "../../kernel/bytes.ts";
-import { hasFeature } from "../../kernel/features.ts";
 import type { ActorId } from "../../kernel/ids.ts";
 import { LruMap } from "../../kernel/lru-map.ts";
 import { pollUntil } from "../../runtime/async/timeout.ts";
@@ -40,7 +39,7 @@ const ALL = present(levelOf("all"), "it is a level");
 
 export interface VectorSummariesOptions {
   readonly env: Pick<Env, "clock" | "timers">;
-  readonly owners: Pick<ReplicaSet, "regions" | "featureLevel">;
+  readonly owners: Pick<ReplicaSet, "regions">;
   readonly partitions: readonly Pick<Partition, "state" | "stable" | "actors">[];
   readonly logEnd: () => LogEnd;
   readonly durability: Pick<Durability, "join">;
@@ -65,11 +64,6 @@ export class VectorSummaries {
     this.#options = options;
   }
 
-  /** True if all members can read summaries. */
-  get areInUse(): boolean {
-    return hasFeature(this.#options.owners, "vectorSummaries");
-  }
-
   get #index(): ActorIndex {
     return present(this.#options.partitions[0], "a replica has partitions").actors;
   }
@@ -85,9 +79,8 @@ export class VectorSummaries {
 
   // ---- positions in the change feed, which are exact
 
-  /** The same vectors as a summary and the remaining entries. Unchanged while summaries are not in use. */
+  /** The same vectors as a summary and the remaining entries. */
   shorten(seen: readonly PartitionSeen[], detail: SummaryDetail = "exact"): readonly PartitionSeen[] {
-    if (!this.areInUse) return seen;
     const { summary, cut } = summarize(this.#runsOf(seen), seen, detail);
     if (summary.dots === 0) return seen;
     const left = seen.map(({ partition, vector }) => {

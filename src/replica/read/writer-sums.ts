@@ -92,8 +92,3 @@ export function writerSumsOf(seen: readonly PartitionSeen[]): WriterSums {
   }
   return { dots: all.dots, hash: [low, high] };
 }
-
-/** The same with one sum, which fits a token whatever the number of writers. */
-export function asOneWriter({ dots, hash }: WriterSums): WriterSums {
-  return { dots: new Map([[ALL_WRITERS, [...dots.values()].reduce((sum, count) => sum + count, 0)]]), hash };
-}

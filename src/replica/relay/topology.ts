@@ -1,4 +1,3 @@
-import { hasFeature } from "../../kernel/features.ts";
 import type { NodeId, Region } from "../../kernel/ids.ts";
 import { digestOfText } from "../rows/run-table.ts";
 import type { ReplicaSet } from "../types/replica-set.ts";
@@ -10,12 +9,12 @@ import type { ReplicaSet } from "../types/replica-set.ts";
 /** Up to this number of owners, each writer pushes to all, and each pair of owners compares in each interval. */
 const FULL_MESH_MAX = 5;
 
-export function isFullMesh(owners: Pick<ReplicaSet, "featureLevel" | "all">): boolean {
-  return !hasFeature(owners, "relays") || owners.all.length <= FULL_MESH_MAX;
+export function isFullMesh(owners: Pick<ReplicaSet, "all">): boolean {
+  return owners.all.length <= FULL_MESH_MAX;
 }
 
 /** True if these two owners push to each other only by subscription, so that each entry crosses to a region once. */
-export function isRelayed(owners: Pick<ReplicaSet, "featureLevel" | "all" | "regions">, a: NodeId, b: NodeId): boolean {
+export function isRelayed(owners: Pick<ReplicaSet, "all" | "regions">, a: NodeId, b: NodeId): boolean {
   if (isFullMesh(owners)) return false;
   const here = owners.regions.get(a);
   const there = owners.regions.get(b);

@@ -7,7 +7,7 @@ import { isDue } from "../expiry/expiry-index.ts";
 import type { Partition } from "../rows/partitions.ts";
 import { rowPages } from "../rows/row-pages.ts";
 import type { RowsRequest, RowsResponse, WireRow } from "../sync/messages.ts";
-import type { VectorExchange, WithFeatures } from "../sync/vector-exchange.ts";
+import type { VectorExchange } from "../sync/vector-exchange.ts";
 import type { Pipeline } from "../write/pipeline.ts";
 
 // The serving side of Merkle repair: it sends a peer the rows of the leaves that differ.
@@ -36,7 +36,6 @@ interface Options {
 export async function answerRows(
   options: Options,
   { partition, leaves, maxBytes = MAX_RESPONSE_BYTES, evenDamaged }: RowsRequest,
-  caller: WithFeatures,
   scrub: (p: Partition, leaf: number) => Promise<unknown>,
 ): Promise<RowsResponse> {
   const p = options.pipeline.partition(partition);
@@ -58,7 +57,7 @@ export async function answerRows(
     sound.push(leaf);
     for (const row of leafRows.rows) rows.push(row);
   }
-  return { vector: options.vectors.encode(caller, p.state.vector), sound, rows, large };
+  return { vector: options.vectors.encode(p.state.vector), sound, rows, large };
 }
 
 /** Null if the leaf has more than `maxBytes`. */

@@ -31,7 +31,7 @@ import type { BulkSource } from "../sync/host.ts";
 import { ROWS, type RowsRequest, type RowsResponse, type WireRow } from "../sync/messages.ts";
 import type { SnapshotSizes } from "../sync/snapshot-reader.ts";
 import { SnapshotReader } from "../sync/snapshot-reader.ts";
-import type { VectorExchange, WithFeatures } from "../sync/vector-exchange.ts";
+import type { VectorExchange } from "../sync/vector-exchange.ts";
 import type { Pipeline } from "../write/pipeline.ts";
 import { Removals } from "../write/removals.ts";
 import type { TransactionContext, WorkingRow } from "../write/transaction.ts";
@@ -164,9 +164,9 @@ export class MerkleRepair {
     this.#options.pipeline.noteDamage(p.id, leaf, vector);
   }
 
-  readonly answerRows = (request: RowsRequest, caller: WithFeatures): Promise<RowsResponse> =>
+  readonly answerRows = (request: RowsRequest): Promise<RowsResponse> =>
     this.#options.pipeline.alone(() =>
-      answerRows(this.#options, request, caller, (p, leaf) => this.scrubNow(p, [leaf])),
+      answerRows(this.#options, request, (p, leaf) => this.scrubNow(p, [leaf])),
     );
 
   // ---- rows from a peer

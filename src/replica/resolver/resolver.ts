@@ -7,7 +7,6 @@ import { showRegister } from "../../core/conflicts/resolution-rules.ts";
 import { POLICY_AUTHOR } from "../../core/conflicts/settled.ts";
 import { InputError } from "../../kernel/assert.ts";
 import { compareText } from "../../kernel/bytes.ts";
-import { hasFeature } from "../../kernel/features.ts";
 import type { NodeId } from "../../kernel/ids.ts";
 import { PeriodicTask } from "../../runtime/async/periodic-task.ts";
 import type { Env } from "../../runtime/env/env.ts";
@@ -218,7 +217,7 @@ export class ConflictResolver {
     const write: ClientWrite = {
       bucket,
       key,
-      ops: places.map((place) => assignWinner(place, policy, this.#options.replica.owners.featureLevel)),
+      ops: places.map((place) => assignWinner(place, policy)),
       seen: { dots },
       settles: true,
       repeats: places.flatMap(({ shown, cells }) => shown ?? cells),
@@ -252,7 +251,7 @@ function nameOf({ bucket, key }: RowKey): string {
 }
 
 /** Writes the current value of the siblings. The new value keeps the origin (time and node) of the winner. */
-function assignWinner({ path, cells }: Conflict, policy: Policy, featureLevel: number): Op {
+function assignWinner({ path, cells }: Conflict, policy: Policy): Op {
   const { contentType, bytes, cell } = showRegister(cells, policy);
   const origin = originOf(cell ?? latest(cells));
   // The winner keeps its id. A merged value is a new value, which no removal of one sibling may take.
@@ -264,7 +263,7 @@ function assignWinner({ path, cells }: Conflict, policy: Policy, featureLevel: n
       contentType,
       bytes,
       origin,
-      ...(hasFeature({ featureLevel }, "valueIds") && id !== undefined && { id }),
+      ...(id !== undefined && { id }),
     },
   };
 }

@@ -1,6 +1,5 @@
 import { changesBetween, decodeRow, encodeRow, rowBytesMax, withChanges } from "../../../crdt/index.ts";
 import { InputError } from "../../kernel/assert.ts";
-import { hasFeature } from "../../kernel/features.ts";
 import { type MemorySizes, sizesOf } from "../../kernel/memory-sizes.ts";
 import { Mutex } from "../../storage/mutex.ts";
 import type {
@@ -45,18 +44,16 @@ const READS_MAX = 3;
  *  rows. */
 export class DeltaRowStore implements Store {
   readonly #inner: Store;
-  readonly #owners: { readonly featureLevel: number };
   readonly #deferredShare: number;
   #deferred: DeferredRows;
   /** The last commit that has ended. Its `next` is the commit in progress. */
   #lastEnded: DeferringCommit = { ids: new Set() };
   readonly #mutex = new Mutex();
 
-  constructor(inner: Store, owners: { readonly featureLevel: number }, sizes: MemorySizes = sizesOf()) {
+  constructor(inner: Store, sizes: MemorySizes = sizesOf()) {
     this.#deferredShare = sizes.deferredShare;
     this.#deferred = new DeferredRows(sizes.deferredShare);
     this.#inner = inner;
-    this.#owners = owners;
   }
 
   get failed(): Promise<Error> {
@@ -149,7 +146,7 @@ export class DeltaRowStore implements Store {
     const id = rowId(row);
     const known = deferred.get(id);
     deferred.delete(id);
-    if (row instanceof LargeRow && hasFeature(this.#owners, "deferredRows") && !isKeyGarbled(row, deferred)) {
+    if (row instanceof LargeRow && !isKeyGarbled(row, deferred)) {
       const stored = known ? known.stored : row.before;
       const changes = stored && changesBetween(stored, row.row);
       const written = (known?.written ?? 0) + (changes ? changes.cells.size + changes.stubs.size : 0);

@@ -11,10 +11,9 @@ const nameOf = (partition: number): string => `copy/${partition}`;
 /** If this setting has a value, it replaces the vector in the checkpoint. */
 const nameOfVector = (partition: number): string => `copy/${partition}/vector`;
 
-/** Where a commit puts the vector. "inside": into the checkpoint, where earlier releases expect it. A vector of an old
- *  cluster is larger than the rows of one commit, so with the feature `packedVectors` the first commit writes it
- *  "beside" the checkpoint, and the later ones know that it is "saved". */
-export type VectorPlace = "inside" | "beside" | "saved";
+/** Where a commit puts the vector. A vector of an old cluster is larger than the rows of one commit, so the first commit
+ *  writes it "beside" the checkpoint, and the later ones know that it is "saved". Levels below 5 have stored it inside. */
+export type VectorPlace = "beside" | "saved";
 
 export function snapshotCheckpoint(
   partition: number,
@@ -24,7 +23,7 @@ export function snapshotCheckpoint(
   const [vector] = ahead?.values() ?? [];
   if (!ahead || !vector) return [nameOf(partition), nameOfVector(partition)].map((name) => ({ name, value: "" }));
   const out = new Writer();
-  (place === "inside" ? vector : new VersionVector()).write(out);
+  new VersionVector().write(out);
   out.uint(ahead.size);
   for (const leaf of ahead.keys()) out.uint(leaf);
   const checkpoint = { name: nameOf(partition), value: toBase64Url(out.finish()) };

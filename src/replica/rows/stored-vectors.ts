@@ -9,10 +9,8 @@ import {
   VersionVector,
 } from "../../../crdt/index.ts";
 import { present } from "../../kernel/assert.ts";
-import { hasFeature } from "../../kernel/features.ts";
 import type { ActorId } from "../../kernel/ids.ts";
 import type { PackedVectors, StoreState, VectorEntry } from "../../storage/store.ts";
-import type { ReplicaSet } from "../types/replica-set.ts";
 
 // How a replica's vectors and floors are stored. A commit writes a row for each entry that it raises. Once a partition
 // has many such rows, they are replaced by one packed record, which takes a twentieth of the space and loads much
@@ -77,17 +75,11 @@ export interface StoredPartition {
 
 /** Packs the vectors of a replica's partitions. */
 export class VectorPacker {
-  readonly #owners: Pick<ReplicaSet, "featureLevel">;
   /** How many actors of the index the disk is known to have. */
   #savedActors = 0;
 
-  constructor(owners: Pick<ReplicaSet, "featureLevel">) {
-    this.#owners = owners;
-  }
-
   /** @param state the partition's state after the next commit, if that changes it */
   isDue({ packed, state: current }: StoredPartition, { vector, floor }: VectorAndFloor = current): boolean {
-    if (!hasFeature(this.#owners, "packedVectors")) return false;
     const rows = packed
       ? vector.beyond(packed.vector).size + floor.beyond(packed.floor).size
       : vector.size + floor.size;

@@ -84,8 +84,8 @@ export class SnapshotFetcher {
       const { kept } = this.#progress;
       const known = await this.#withStaged(mine, kept.staged?.leaves);
       // Of the leaves that an earlier run has staged, nothing more is known than of this node's own.
-      const stagedAt = known !== mine && { stagedAt: vectors.encode(this.#peer, kept.staged?.vector ?? askedAt) };
-      const request = { known, vector: vectors.encode(this.#peer, askedAt), whole, ...stagedAt };
+      const stagedAt = known !== mine && { stagedAt: vectors.encode(kept.staged?.vector ?? askedAt) };
+      const request = { known, vector: vectors.encode(askedAt), whole, ...stagedAt };
       const snapshot = await SnapshotReader.open(link, this.#options, { partition: this.#partition.id, ...request });
       const { leaves = this.#leaves, staged = [], more = 0 } = snapshot.opened;
       const { vector, floor, target } = await this.#vectorsOf(snapshot);

@@ -13,7 +13,6 @@ import {
   wantsSnapshot,
 } from "../../../crdt/index.ts";
 import { equalBytes } from "../../kernel/bytes.ts";
-import { hasFeature } from "../../kernel/features.ts";
 import type { Commit } from "../../storage/store.ts";
 import { type GarbledRow, syncAuxRows } from "../repair/aux-row-sync.ts";
 import type { MerkleRepair, MerkleRepairOptions, PeerRow, StoredState } from "../repair/merkle-repair.ts";
@@ -191,8 +190,7 @@ export class SnapshotInstaller {
       leaf,
       vector: lost.includes(leaf) ? stateOfLeaf(state, leaf).vector.encode() : null,
     }));
-    const mayBeBeside = hasFeature(this.#options.owners, "packedVectors");
-    const place = this.#savedBeside.has(vector) ? "saved" : mayBeBeside ? "beside" : "inside";
+    const place = this.#savedBeside.has(vector) ? "saved" : "beside";
     const settings = [...snapshotCheckpoint(p.id, state, place), ...more];
     await pipeline.adopt(batch, { floors, sums: pipeline.sumsToSave([p]), damaged, settings }, undo);
     if (place === "beside") this.#savedBeside.add(vector);

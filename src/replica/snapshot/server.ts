@@ -6,7 +6,6 @@ import { MAX_FRAME_BYTES } from "../../runtime/transport/frames.ts";
 import { DamagedError, type StoredRow, type StoreSnapshot } from "../../storage/store.ts";
 import type { MerkleRepair, MerkleRepairOptions } from "../repair/merkle-repair.ts";
 import type { SnapshotOpen, SnapshotOpened, SnapshotRead, SnapshotRows } from "../sync/messages.ts";
-import type { WithFeatures } from "../sync/vector-exchange.ts";
 import { Unavailable } from "../types/unavailable.ts";
 import { IdempotentLeaves } from "./idempotent-leaves.ts";
 import type { SnapshotTarget } from "./target.ts";
@@ -62,7 +61,7 @@ export class SnapshotServer {
     return this.#snapshots.size + this.#opening;
   }
 
-  async open(request: SnapshotOpen, caller: WithFeatures): Promise<SnapshotOpened> {
+  async open(request: SnapshotOpen): Promise<SnapshotOpened> {
     if (this.served >= MAX_SNAPSHOTS) {
       this.refused += 1;
       throw new Unavailable("busy", "this node is serving its maximum number of snapshots; use another owner");
@@ -79,8 +78,8 @@ export class SnapshotServer {
       const id = this.#nextId++;
       this.#snapshots.set(id, { snapshot, timer: this.#idleTimer(id), large: null });
       const { staged } = begun;
-      const vector = this.#options.vectors.encode(caller, begun.vector);
-      const floor = this.#options.vectors.encode(caller, begun.floor, begun.vector);
+      const vector = this.#options.vectors.encode(begun.vector);
+      const floor = this.#options.vectors.encode(begun.floor, begun.vector);
       const leaves = begun.leaves.slice(0, snapshot.ranges);
       const more = begun.leaves.length - leaves.length;
       const sums = concatBytes(leaves.map((leaf) => sumAt(begun.sums, leaf)));

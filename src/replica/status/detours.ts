@@ -1,4 +1,3 @@
-import { hasFeature } from "../../kernel/features.ts";
 import { isRelayed } from "../relay/topology.ts";
 import { DETOURS_MAX } from "../sync/messages.ts";
 import type { ReplicaSet } from "../types/replica-set.ts";
@@ -6,10 +5,9 @@ import type { Detour, PeerSync } from "../types/status.ts";
 
 /** Returns the writers whose entries reach this node by a detour around a broken link. */
 export function detoursOf(
-  owners: Pick<ReplicaSet, "self" | "featureLevel" | "all" | "regions">,
+  owners: Pick<ReplicaSet, "self" | "all" | "regions">,
   peers: readonly Pick<PeerSync, "node" | "via" | "isSilent">[],
 ): Detour[] {
-  if (!hasFeature(owners, "relays")) return [];
   const { self, regions } = owners;
   const detours = peers.flatMap(({ node, via, isSilent }) => {
     if (via === null || !isSilent) return [];

@@ -13,12 +13,9 @@ export class Comparison implements SyncHost<VersionVector> {
   readonly partitions: number;
   readonly #all: readonly Partition[];
   readonly #sha256: Sha256;
-  readonly #hashOf: (vector: VersionVector) => Uint8Array;
   readonly #vectorHashes = new Map<number, { readonly vector: VersionVector; readonly hash: Uint8Array }>();
 
-  /** @param hashOf must be the same function on both sides */
-  constructor(partitions: readonly Partition[], sha256: Sha256, hashOf: (vector: VersionVector) => Uint8Array) {
-    this.#hashOf = hashOf;
+  constructor(partitions: readonly Partition[], sha256: Sha256) {
     this.partitions = partitions.length;
     this.#all = partitions;
     this.#sha256 = sha256;
@@ -51,11 +48,12 @@ export class Comparison implements SyncHost<VersionVector> {
     return { vector: vector.encode(), floor: floor.encode() };
   }
 
-  answer(message: SyncMessage): SyncMessage {
+  /** Vectors have a call of their own (peer-vectors.ts). */
+  answer(message: SyncMessage): Exclude<SyncMessage, { kind: "vectors" | "want-vectors" }> {
     const response = answerSync(this, message, (partition, level, index) =>
       childSums(this.tree(partition), level, index),
     );
-    if (!response) throw new InputError("bad-sync", "this sync message is not a request");
+    if (!response || response.kind === "vectors" || response.kind === "want-vectors") throw new InputError("bad-sync", "this sync message is not a request");
     return response;
   }
 
@@ -68,7 +66,7 @@ export class Comparison implements SyncHost<VersionVector> {
   #vectorHash({ id, state: { vector } }: Partition): Uint8Array {
     const cached = this.#vectorHashes.get(id);
     if (cached?.vector.equals(vector)) return cached.hash;
-    const hash = this.#hashOf(vector);
+    const hash = vector.digest();
     this.#vectorHashes.set(id, { vector: vector.copy(), hash });
     return hash;
   }

@@ -15,13 +15,13 @@ import type { Watermarks } from "../watermarks/watermarks.ts";
 import type { Received } from "../write/jobs.ts";
 import type { Gaps } from "./gaps.ts";
 import type { RoundSchedule } from "./round-schedule.ts";
-import type { VectorExchange, WithFeatures } from "./vector-exchange.ts";
+import type { VectorExchange } from "./vector-exchange.ts";
 import type { WanCompression } from "./wan-compression.ts";
 
 // The interface from the peer links to their replica, so that they don't depend on its parts.
 
 /** A peer to fetch rows and snapshots from. */
-export interface BulkSource extends WithFeatures {
+export interface BulkSource {
   readonly node: NodeId;
   /** The link for large transfers, opened when it is first needed. Rejects with LinkError. */
   bulk(): Promise<Link>;
@@ -41,13 +41,11 @@ export interface PeerHost {
   readonly wanCompression: WanCompression;
   readonly runs: RunTable;
   readonly vectors: VectorExchange;
-  readonly watermarks: Pick<Watermarks, "take" | "newestOf" | "noteRound" | "stalenessMsOf" | "ownersDigest">;
+  readonly watermarks: Pick<Watermarks, "take" | "newestOf" | "stalenessMsOf" | "ownersDigest">;
   readonly rounds: Pick<RoundSchedule, "isDue">;
   /** Null in a full mesh. In a larger cluster each round has another peer, so all rounds share what they found
    *  missing. */
   readonly sharedGaps: Gaps | null;
-  /** True from the feature level on at which peers of earlier releases send their vectors as differences. */
-  readonly hasVectorDiffs: boolean;
   /** True if this node and `node` get each other's entries through relays, and push to each other only on request. */
   isRelayed(node: NodeId): boolean;
   /** Is this node pushing its own entries to that node now, on its own link? */
@@ -79,7 +77,7 @@ export interface PeerHost {
   /** Takes all entries that come from peers. Rejects with InputError on something that is not an entry of this
    *  cluster. */
   takeEntries(bodies: readonly Uint8Array[]): Promise<Received>;
-  comparisonWith(peer: WithFeatures): SyncHost<VersionVector>;
+  readonly comparison: SyncHost<VersionVector>;
   readonly peerListener: Pick<PeerListener, "reverseRpc" | "dialer">;
   /** Does this node's replica of these partitions count towards a read's consistency level? */
   countsIn(partitions: readonly number[]): boolean;

@@ -1,5 +1,4 @@
 import { VersionVector } from "../../../crdt/index.ts";
-import type { SyncMessage } from "../../../gossip/antientropy/session.ts";
 import { InputError } from "../../kernel/assert.ts";
 import { parseActorId } from "../../kernel/ids.ts";
 import { type Hello, parseBody } from "../../runtime/transport/frames.ts";
@@ -9,18 +8,17 @@ import { type RequestOf, type ResponseOf, RpcHandlers } from "../../runtime/tran
 import { AWAIT_ENTRIES } from "../relay/messages.ts";
 import type { PartitionSeen, PeerHint } from "../types/records.ts";
 import type { PeerHost } from "./host.ts";
-import { ENTRIES, hintBody, RANGE, RUNS, RUNS_PAGE, SHORT_VECTORS, SYNC, VECTORS } from "./messages.ts";
-import { answerVectors, answerVectorsPage } from "./vector-diff.ts";
-import { readsShortVectors } from "./vector-exchange.ts";
+import { ENTRIES, hintBody, RANGE, RUNS_PAGE, SHORT_VECTORS, SYNC } from "./messages.ts";
+import { answerVectorsPage } from "./vector-diff.ts";
 import type { Urgency } from "./wan-throttle.ts";
 
 // The server side of the replication protocol.
 
 /** The handlers that a replica provides for its peers' requests, in addition to `PeerHost`. */
 export interface PeerHandlers {
-  sync(message: SyncMessage, caller: Hello): SyncMessage;
+  sync(message: RequestOf<typeof SYNC>): ResponseOf<typeof SYNC>;
   hint(hint: PeerHint): void;
-  watermarks(caller: Hello): () => Uint8Array | undefined;
+  watermarks(caller: Hello): () => Uint8Array;
   linked(link: Link, caller: Hello): LinkUser;
   /** Waits a limited time for these entries. Resolves with those that have not arrived. */
   awaitEntries(seen: readonly PartitionSeen[]): Promise<readonly PartitionSeen[]>;
@@ -47,22 +45,15 @@ export class InboundPeers implements PeerService {
       return takePushed(host, request);
     });
     this.rpc.handle(AWAIT_ENTRIES, (request) => this.#await(request));
-    this.rpc.handle(RUNS, (request) => answerVectors(host.runs, request));
     this.rpc.handle(RUNS_PAGE, ({ digests, fromMs }) => answerVectorsPage(host.runs, digests, fromMs));
     this.rpc.handle(SHORT_VECTORS, (request) => this.#shortVectors(request));
-    this.rpc.handle(SYNC, (message, caller) => this.#sync(message, caller));
+    this.rpc.handle(SYNC, (message) => handlers.sync(message));
     this.rpc.handle(RANGE, (request) => this.#range(request));
-    this.rpc.handle(VECTORS, () => ({ vectors: this.vectors() }));
   }
 
-  vectors(): Uint8Array[] {
-    return this.#host.partitions.map(({ state }) => state.vector.encode());
-  }
-
-  runs(caller: Hello): Uint8Array | undefined {
+  runs(caller: Hello): Uint8Array {
     const { runs, vectors } = this.#host;
-    if (readsShortVectors(caller)) return vectors.encodeShort(caller.traffic === "delta" ? runs.vectors() : []);
-    return caller.runs && answerVectors(runs, caller.runs);
+    return vectors.encodeShort(caller.traffic === "delta" ? runs.vectors() : []);
   }
 
   #shortVectors({ partitions, withFloors }: RequestOf<typeof SHORT_VECTORS>): ResponseOf<typeof SHORT_VECTORS> {
@@ -106,12 +97,6 @@ export class InboundPeers implements PeerService {
       return { partition, vector: VersionVector.decode(vector) };
     });
     return { lacking: (await this.#handlers.awaitEntries(seen)).map(({ partition }) => partition) };
-  }
-
-  #sync(message: SyncMessage, caller: Hello): SyncMessage & { readonly levelled?: boolean } {
-    const response = this.#handlers.sync(message, caller);
-    if (response.kind !== "vectors") return response;
-    return { ...response, levelled: this.#host.countsIn(response.items.map(({ partition }) => partition)) };
   }
 
   /** One actor's entries from a seq on, as many as fit in one response. Only committed entries are in the log (I1). */

@@ -24,20 +24,11 @@ const syncMessage = z.discriminatedUnion("kind", [
   z.object({ kind: z.literal("start"), vectors: bytes, sums: bytes }),
   z.object({ kind: z.literal("same") }),
   z.object({ kind: z.literal("hashes"), hashes: bytes }),
-  z.object({ kind: z.literal("want-vectors"), partitions: partitionList }),
-  z.object({
-    kind: z.literal("vectors"),
-    items: z.array(z.object({ partition: count, vector: bytes, floor: bytes })).max(MAX_PARTITIONS),
-    /** Does the sender's replica count towards a read's consistency level? Older versions omit this. */
-    levelled: z.boolean().optional(),
-  }),
   z.object({ kind: z.literal("want-sums"), partition: count, level: count.max(8), index: count.max(65_536) }),
   z.object({ kind: z.literal("sums"), partition: count, level: count.max(8), index: count.max(65_536), sums: bytes }),
 ]);
 export const SYNC = defineRpc("sync", syncMessage, syncMessage);
-export const VECTORS = defineRpc("vectors", z.unknown(), z.object({ vectors: z.array(bytes).max(MAX_PARTITIONS) }));
-/** The vectors as a difference from the caller's (vector-diff.ts), whole and in pages. */
-export const RUNS = defineRpc("runs", bytes, bytes);
+/** The vectors as a difference from the caller's (vector-diff.ts), in pages. */
 const runsPage = z.object({ page: bytes, nextMs: count.nullable() });
 export type RunsPage = z.infer<typeof runsPage>;
 export const RUNS_PAGE = defineRpc("runs-page", z.object({ digests: bytes, fromMs: count }), runsPage);

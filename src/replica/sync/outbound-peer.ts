@@ -86,7 +86,7 @@ export class OutboundPeer implements BulkSource {
     this.region = region;
     this.deltaPush = new DeltaPush(host, this);
     this.antiEntropy = new AntiEntropy(host, node, () => this.#delta);
-    this.#peerVectors = new PeerVectors(host, this);
+    this.#peerVectors = new PeerVectors(host, node);
     this.vectorProbe = new VectorProbe(host.env, (partitions, timeoutMs) =>
       this.#peerVectors.some(this, partitions, false, timeoutMs),
     );
@@ -145,12 +145,11 @@ export class OutboundPeer implements BulkSource {
    *  @param source null for a bulk link, which needs no vectors */
   async #open(address: Address, source: SourceLink | null): Promise<{ link: Link; vectors: VersionVector[] }> {
     const traffic = source ? "delta" : "bulk";
-    const handshake = this.#peerVectors.forHandshake();
     const { link, welcome } = await this.#host.peerListener.dialer.dial({
       env: this.#env,
       address,
       node: this.node,
-      hello: { ...this.#host.hello(traffic), ...handshake.hello },
+      hello: this.#host.hello(traffic),
       heartbeatMs: this.#host.heartbeatMs,
       handlers: {
         onClock: (exchange) => {
@@ -177,7 +176,7 @@ export class OutboundPeer implements BulkSource {
     this.#host.onKeysReported(welcome);
     this.features = welcome.features ?? [];
     try {
-      return { link, vectors: source ? await handshake.read(link, welcome) : [] };
+      return { link, vectors: source ? await this.#peerVectors.inWelcome(link, welcome) : [] };
     } catch (error) {
       link.close("its vectors can't be read");
       throw error;
@@ -329,7 +328,7 @@ export class OutboundPeer implements BulkSource {
     this.roundBeganMs = began.monotonicMs;
     // Some entries could not be sent in order, so the push restarts from the peer's current vectors.
     if (this.deltaPush.stalled) this.#openPush(link, await this.#peerVectors.all(link, REQUEST_TIMEOUT_MS));
-    const session = new SyncSession(this.#host.comparisonWith(this));
+    const session = new SyncSession(this.#host.comparison);
     const askedMs = this.#env.clock.monotonicMs();
     const snapshot = this.#host.partitions.map(({ state }) => state.vector.copy());
     const pulls: (() => Promise<void>)[] = [];
@@ -347,7 +346,6 @@ export class OutboundPeer implements BulkSource {
       effects = response ? session.step({ kind: "message", message: response }) : [];
     }
     this.shownSinceMs = began.monotonicMs;
-    this.#host.watermarks.noteRound(this.node, began);
     await this.antiEntropy.all(link, pulls);
   }
 
@@ -357,9 +355,7 @@ export class OutboundPeer implements BulkSource {
         eager || !this.#host.sharedGaps ? [...request.partitions] : await this.#toPull(link, request.partitions);
       return { kind: "vectors", ...(await this.#peerVectors.some(link, partitions, true, REQUEST_TIMEOUT_MS)) };
     }
-    const response = await callRpc(link, SYNC, request, REQUEST_TIMEOUT_MS);
-    if (response.kind === "vectors") throw new InputError("bad-frame", "vectors were not requested");
-    return response;
+    return callRpc(link, SYNC, request, REQUEST_TIMEOUT_MS);
   }
 
   /** In a large cluster, the log's floor is requested only for the partitions in which this node pulls. */

@@ -11,21 +11,13 @@ import { RUNS_PAGE, type RunsPage } from "./messages.ts";
 import { VectorDiffRequest } from "./vector-diff.ts";
 
 // Encodes the version vectors that a replica sends, and decodes those that it receives. Nodes send each other the short
-// form (crdt/short-vectors.ts). Earlier releases get and send the long form.
+// form (crdt/short-vectors.ts).
 
-/** The feature with which a node announces in the handshake that it reads the short form. */
+/** The feature with which a node announces in the handshake that it reads the short form. Without it, 0.2.0 would
+ *  use calls that no longer exist. */
 export const READS_SHORT_VECTORS = "short-vectors";
 
 const PAGE_TIMEOUT_MS = 30_000;
-
-export interface WithFeatures {
-  /** What the node announced in the handshake. */
-  readonly features: readonly string[];
-}
-
-export function readsShortVectors({ features }: WithFeatures): boolean {
-  return features.includes(READS_SHORT_VECTORS);
-}
 
 /** The node that sent vectors. */
 export interface Sender {
@@ -61,9 +53,8 @@ export class VectorExchange {
     return ShortVectors.of(this.#actors, vectors, [...this.#owners.regions.keys()], bases).encode();
   }
 
-  /** One vector, in a form that the receiver reads. */
-  encode(receiver: WithFeatures, vector: VersionVector, base?: VersionVector): Uint8Array {
-    return readsShortVectors(receiver) ? this.encodeShort([vector], base && [base]) : vector.encode();
+  encode(vector: VersionVector, base?: VersionVector): Uint8Array {
+    return this.encodeShort([vector], base && [base]);
   }
 
   decodeLong(bytes: Uint8Array): VersionVector {

@@ -1,6 +1,5 @@
 import type { ControlState } from "../../core/metadata/state.ts";
 import { assert } from "../../kernel/assert.ts";
-import { hasFeature } from "../../kernel/features.ts";
 import type { NodeId, Region } from "../../kernel/ids.ts";
 import type { Address } from "../../runtime/env/env.ts";
 import { BucketRules } from "./bucket-rules.ts";
@@ -29,11 +28,6 @@ export class ReplicaSet {
   #all: readonly Owner[] = [];
   #regions: ReadonlyMap<NodeId, Region> = new Map();
   #regionNames: readonly Region[] = [];
-  /** The agreed feature level, which all owners can read (`starling upgrade finalize`). */
-  featureLevel = 1;
-  /** True if all owners can read rows and receipts that mention duplicates of a value. Also true before anything was
-   *  agreed: all owners have the same version then. */
-  mayNoteDuplicates = true;
   /** By bucket: how long records live if their writers set no time, in ms. The cluster agreed on this, too. */
   ttls: ReadonlyMap<string, number> = new Map();
   /** What the agreed state says about the cluster's past, which decides when counters fold. Null while nothing was
@@ -49,6 +43,8 @@ export class ReplicaSet {
   /** Why this node's replica may not be read (the node is joining, or no longer a member). Null while it may be
    *  read. */
   notServing: string | null = null;
+  /** Why this replica may not change at all: its cluster is below the base level. Null otherwise. */
+  whyClosed: string | null = null;
   /** True if this node replicates all data and serves reads, but owns nothing: no quorum waits for it. */
   isFollower = false;
   /** The followers of this replica, by id. */
@@ -72,12 +68,6 @@ export class ReplicaSet {
   constructor(self: NodeId, all: readonly Owner[]) {
     this.self = self;
     this.set(all);
-  }
-
-  /** @param featureLevel null: nothing was agreed yet */
-  agree(featureLevel: number | null): void {
-    this.featureLevel = featureLevel ?? 1;
-    this.mayNoteDuplicates = featureLevel === null || hasFeature({ featureLevel }, "duplicates");
   }
 
   get all(): readonly Owner[] {
@@ -119,17 +109,23 @@ export class ReplicaSet {
       throw new Unavailable("key-destroyed", `the key of bucket ${bucket} was destroyed: nobody can read it any more`);
   }
 
-  /** Throws Unavailable if this replica no longer accepts entries from peers. */
+  /** Throws Unavailable if this replica accepts no entries from peers. */
   mustTakeEntries(): void {
+    this.#mustBeOpen();
     if (this.refusesEntries) throw new Unavailable("not-serving", "this node no longer holds the shard");
   }
 
   /** Throws Unavailable if this replica may not accept the write now. The single writer calls this for each write, also
    *  the node's own. */
   mustTake(request: Write): void {
+    this.#mustBeOpen();
     if (this.isFollower)
       throw new Unavailable("moved", `${this.self} is a follower, and writes nothing itself: try again`);
     if (this.fence && !this.destroyed.has(request.bucket)) this.fence(request);
+  }
+
+  #mustBeOpen(): void {
+    if (this.whyClosed !== null) throw new Unavailable("not-serving", this.whyClosed);
   }
 
   /** False for a bucket that lists leave out. */

@@ -133,32 +133,6 @@ export class RetiredActors {
     return unended;
   }
 
-  /** For each node, the time up to which a reader that has seen these vectors has seen all of the node's ended runs.
-   *  @param seen one vector for each partition */
-  seenWhole(seen: readonly VersionVector[]): RunsBefore[] {
-    if (this.#held.size === 0) return [];
-    const cutoffs = new Map([...this.#held].map(([node, cutoff]) => [node, cutoff.beforeMs]));
-    for (const [i, vector] of this.vectors().entries()) {
-      const known = seen[i] ?? new VersionVector();
-      for (const { actor } of [...vector.missingFrom(known), ...known.missingFrom(vector)]) {
-        const node = nodeOfActor(actor);
-        const beforeMs = cutoffs.get(node);
-        if (beforeMs !== undefined && startOfActor(actor) < beforeMs) cutoffs.set(node, startOfActor(actor));
-      }
-    }
-    return [...this.#held.values()].map(({ node, beforeMs, edition }) => {
-      return { node, beforeMs: cutoffs.get(node) ?? beforeMs, edition };
-    });
-  }
-
-  /** The entries of a vector that don't follow from `whole`.
-   *  @param whole from `seenWhole` */
-  besides(whole: readonly RunsBefore[], vector: VersionVector): Entries {
-    if (whole.every(({ node, beforeMs }) => this.#held.get(node)?.beforeMs === beforeMs)) return this.unended(vector);
-    const cutoffs = new Map(whole.map(({ node, beforeMs }) => [node, beforeMs]));
-    return vector.entries().filter(([actor]) => startOfActor(actor) >= (cutoffs.get(nodeOfActor(actor)) ?? 0));
-  }
-
   /** What these runs wrote, as one vector for each partition. Null if this node doesn't know that for certain. */
   whole(runs: readonly RunsBefore[]): readonly VersionVector[] | null {
     const isHeld = ({ node, beforeMs, edition }: RunsBefore): boolean => {

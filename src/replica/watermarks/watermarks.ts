@@ -1,4 +1,3 @@
-import { hasFeature } from "../../kernel/features.ts";
 import type { ActorId, NodeId } from "../../kernel/ids.ts";
 import type { Env } from "../../runtime/env/env.ts";
 import { ageMs, type Instant, instantOf } from "../../runtime/transport/instant.ts";
@@ -54,7 +53,7 @@ import { PendingWatermarks, type TimedWatermark } from "./pending.ts";
 //
 // codec.ts has the wire format, digests.ts the digests, and pending.ts the queue. stability.ts derives which entries
 // all owners have. relay/source-link.ts receives watermarks, and gives a relayed one the earliest time at which it can
-// have been made. db/consistency/staleness.ts makes reads wait. Below feature level 4, see `noteRound`.
+// have been made. db/consistency/staleness.ts makes reads wait.
 
 export interface WatermarksOptions {
   readonly env: Pick<Env, "clock" | "timers">;
@@ -138,7 +137,7 @@ export class Watermarks {
   #pastDigest(): number | null {
     const actor = this.#options.actor();
     const presentOf = (node: NodeId): ActorId | undefined =>
-      node === this.#options.owners.self ? actor : this.#reached.get(node)?.watermark?.actor;
+      node === this.#options.owners.self ? actor : this.#reached.get(node)?.watermark.actor;
     if (this.#past?.actor !== actor) this.#past = { actor, digest: this.#digests.past(presentOf) };
     return this.#past.digest;
   }
@@ -154,23 +153,6 @@ export class Watermarks {
     const now = this.#now();
     // Clocks run at slightly different rates, so `made` may be in the future.
     this.#take(node, { watermark, made: made.monotonicMs > now.monotonicMs ? now : made, isReached });
-  }
-
-  /** Without the feature `watermarks`, the vectors that a peer reported in a round of anti-entropy substitute for its
-   *  watermark. */
-  noteRound(node: NodeId, began: Instant): void {
-    if (hasFeature(this.#options.owners, "watermarks")) return;
-    const unreached = this.#options.partitions.map((partition) => ({
-      partition,
-      shown: partition.shown.get(node)?.vector,
-    }));
-    const isReached = (): boolean => {
-      for (let last = unreached.at(-1); last; last = unreached.at(-1))
-        if (!last.shown || last.partition.state.vector.reaches(last.shown)) unreached.pop();
-        else return false;
-      return true;
-    };
-    this.#take(node, { watermark: null, made: began, isReached });
   }
 
   #take(node: NodeId, timed: TimedWatermark): void {
@@ -202,7 +184,7 @@ export class Watermarks {
     if (!reached) return false;
     const previous = this.#reached.get(node);
     this.#reached.set(node, reached);
-    if (previous?.watermark?.actor !== reached.watermark?.actor) this.#past = null;
+    if (previous?.watermark.actor !== reached.watermark.actor) this.#past = null;
     if (!this.#oldest || this.#oldest === previous?.made) this.#oldest = undefined;
     return true;
   }
@@ -243,7 +225,7 @@ export class Watermarks {
     if (this.#others.length === 0 || !owners.regions.has(owners.self)) return null;
     const pastDigest = this.#pastDigest();
     const all = [...this.#reached].flatMap(([node, { made, watermark }]) =>
-      watermark?.pastDigest === pastDigest ? { node, made, lagMs: watermark.lagMs } : [],
+      watermark.pastDigest === pastDigest ? { node, made, lagMs: watermark.lagMs } : [],
     );
     return all.length === this.#others.length ? all : null;
   }

@@ -15,7 +15,6 @@ import {
   withWaiting,
 } from "../../../crdt/index.ts";
 import { withTraces, writerOf } from "../../core/conflicts/field-provenance.ts";
-import { hasFeature } from "../../kernel/features.ts";
 import { dotsOfSeenShares } from "../escrow/moved-shares.ts";
 import { opsWithOpening } from "../escrow/new-stock.ts";
 import { alikeOf } from "../idempotency/deduplication.ts";
@@ -80,20 +79,11 @@ function sharedWith(
   plan: Plan,
   { ops, idempotencyKey, hasOwnValues = false }: ClientWrite,
 ): PlannedWrite {
-  const { owners, sha256 } = batch.context;
-  if (!hasFeature(owners, "duplicates") && !changesShareWithId(plan)) return { plan };
+  const { sha256 } = batch.context;
   const alike = alikeOf(row, plan.adds, ops, !hasOwnValues);
-  const needsDigest = hasOwnValues && idempotencyKey && hasFeature(owners, "valueDigests");
-  const digest = needsDigest && digestOfValues(sha256, idempotencyKey, plan.adds);
+  const digest = hasOwnValues && idempotencyKey && digestOfValues(sha256, idempotencyKey, plan.adds);
   if (digest) return { plan, alike: { ...alike, digest } };
   return { plan: alike.shared ? { ...plan, adds: withWaiting(plan.adds, alike.shared) } : plan, alike };
-}
-
-/** A node whose agreed state is from before an upgrade plans at the earlier level. But a share has an id only if the
- *  cluster has the feature `valueIds`, which came after `duplicates`. Without `alike`, only this node's receipt would
- *  say how to undo a duplicate, and the request would count twice if this node lost its disk. */
-function changesShareWithId({ adds }: Plan): boolean {
-  return adds.some(({ content }) => content.kind === "share" && content.id !== undefined);
 }
 
 function planOf(
@@ -113,21 +103,13 @@ function planOf(
   if (seen !== "blind" && request.seenCounts)
     seen.push(...dotsOfSeenShares(expiryFilter.show(row, wish.nowMs).row, request.seenCounts));
   const planWith = (exactOps: typeof ops, known: Seen): ReturnType<typeof planRecord> =>
-    refusingTooManyLifetimes(() => planRecord(withoutHidden(row), exactOps, known, actor, owners.featureLevel, wish));
+    refusingTooManyLifetimes(() => planRecord(withoutHidden(row), exactOps, known, actor, wish));
   const here = batch.stateNow(place.partition).vector;
   const next = { actor, seq: here.seq(actor) + 1 };
-  if (hasFeature(owners, "valueIds")) mustNotLeaveSeenCounts(request, row, shown);
-  const plan = hasFeature(owners, "valueIds")
-    ? planExactly(
-        { request: completed(request, { shown, partition: place.partition, here }), stored: row, shown, next },
-        ops,
-        seen,
-        planWith,
-      )
-    : planWith(ops, seen);
-  const isMerged =
-    hasFeature(owners, "mergeAncestors") && policies.of(request.bucket, request.key).name === "json-merge";
-  if (!isMerged) return plan;
+  mustNotLeaveSeenCounts(request, row, shown);
+  const whole = completed(request, { shown, partition: place.partition, here });
+  const plan = planExactly({ request: whole, stored: row, shown, next }, ops, seen, planWith);
+  if (policies.of(request.bucket, request.key).name !== "json-merge") return plan;
   return { ...plan, adds: withTraces(shown(), plan, writerOf(request, next, plan.removes)) };
 }
 

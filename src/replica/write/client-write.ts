@@ -15,7 +15,6 @@ import {
 import { withDates } from "../../core/conflicts/offline-timestamps.ts";
 import { mustReachCounts } from "../../core/conflicts/redis-numbers.ts";
 import { InputError } from "../../kernel/assert.ts";
-import { hasFeature } from "../../kernel/features.ts";
 import { mustLeaveHolds } from "../escrow/hold.ts";
 import { checkSame } from "../idempotency/deduplication.ts";
 import type { Receipt } from "../idempotency/receipts.ts";
@@ -140,10 +139,10 @@ function addRequestMetadata(
   const { requestId } = request;
   if (request.idempotencyKey) entry.request = request.idempotencyKey;
   if (alike) entry.alike = alike;
-  if (requestId !== undefined && hasFeature(batch.context.owners, "requestIds")) entry.requestId = requestId;
+  if (requestId !== undefined) entry.requestId = requestId;
   // A node must have the preceding request before this entry. Otherwise it would treat a retry of that request as new,
   // and undo this write.
-  const last = batch.context.owners.mayNoteDuplicates ? batch.lastPeerRequest(working.id) : undefined;
+  const last = batch.lastPeerRequest(working.id);
   if (last && last.actor !== author.actor) entry.after = last;
 }
 

@@ -1,5 +1,4 @@
 import { type Dot, type Entry, type Hlc, MAX_REMOVES, needsIncarnations, type Stamp } from "../../../crdt/index.ts";
-import { hasFeature } from "../../kernel/features.ts";
 import type { ActorId } from "../../kernel/ids.ts";
 import type { ClientWrite, Write } from "../types/records.ts";
 import { Unavailable } from "../types/unavailable.ts";
@@ -45,8 +44,8 @@ export function stampInRecord(
   { actor, nowMs }: Author,
   request?: ClientWrite,
 ): Stamp {
-  const { owners, expiryFilter } = batch.context;
-  if (!hasFeature(owners, "valueIds") || !needsIncarnations(adds)) return stamp;
+  const { expiryFilter } = batch.context;
+  if (!needsIncarnations(adds)) return stamp;
   const next = { actor, seq: nextSeq(batch, working, actor) };
   return stampWithIncarnations(stamp, expiryFilter.show(working.row, nowMs).row, next, request);
 }

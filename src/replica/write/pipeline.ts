@@ -95,7 +95,7 @@ export class Pipeline {
 
   constructor(options: PipelineOptions) {
     this.#options = options;
-    this.packer = new VectorPacker(options.owners);
+    this.packer = new VectorPacker();
     this.#locator = new KeyLocator(options);
     this.traces = options.env.spans ? new Traces(options.env.spans) : null;
     this.rows = new CommittedRowCache(options.store, options.limits, (key) => this.place(key), options.env);

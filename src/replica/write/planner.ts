@@ -23,7 +23,7 @@ import { expiryDotsOf } from "../expiry/expiry-filter.ts";
 import { resolveDuplicateCycles } from "../idempotency/duplicate-cycles.ts";
 import { leavesCounters, outlivedDeletes, outlivedEnds, outlivesEnds } from "../idempotency/duplicate-deletes.ts";
 import type { Receipt } from "../idempotency/receipts.ts";
-import { compensateDuplicates } from "../legacy/compensation.ts";
+import { compensateDuplicates } from "../old-formats/compensation.ts";
 import type { KeyLocation } from "../rows/row-ids.ts";
 import { rowId } from "../rows/row-ids.ts";
 import type { Program } from "../types/program.ts";

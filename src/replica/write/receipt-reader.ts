@@ -4,7 +4,7 @@ import type { RowKey, Store } from "../../storage/store.ts";
 import { joinReceipts } from "../idempotency/deduplication.ts";
 import { RECEIPTS_MAX } from "../idempotency/duplicate-cycles.ts";
 import { keysOfDuplicates, keysOfRequest, type Receipt, readReceipt, receiptBuckets } from "../idempotency/receipts.ts";
-import { OldReceiptProbe } from "../legacy/old-receipts.ts";
+import { OldReceiptProbe } from "../old-formats/old-receipts.ts";
 import { auxPrefix } from "../rows/aux-rows.ts";
 import type { Write } from "../types/records.ts";
 import type { Transaction, WorkingRow } from "./transaction.ts";
@@ -30,7 +30,7 @@ export class ReceiptReader {
   async readInto(batch: Transaction, writes: readonly Write[], entries: readonly Entry[]): Promise<void> {
     if (!writes.some(isIdempotent) && !entries.some(({ request }) => request)) return;
     const nowMs = batch.context.expiryFilter.nowMs();
-    const hasOld = await this.#oldReceipts.hasAny(batch.context.owners.mayNoteDuplicates, nowMs);
+    const hasOld = await this.#oldReceipts.hasAny(nowMs);
     const wanted: { readonly record: RowKey; readonly keys: readonly RowKey[] }[] = [];
     for (const record of writes) {
       if (record.kind === "gc") continue;

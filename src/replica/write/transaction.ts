@@ -91,8 +91,6 @@ export interface TransactionContext {
   readonly owners: Pick<
     ReplicaSet,
     | "self"
-    | "featureLevel"
-    | "mayNoteDuplicates"
     | "regions"
     | "mustTake"
     | "isFollower"
@@ -303,7 +301,7 @@ export class Transaction {
   /** Records a request, so that it is applied once even if several nodes accepted it. Returns whether the row now has
    *  duplicates of it. */
   noteReceipt(place: KeyLocation, row: OpenRow, receipt: Receipt, isRestored?: IsRestored): boolean {
-    const known = this.receipts.note(place, receipt, this.context.owners.mayNoteDuplicates);
+    const known = this.receipts.note(place, receipt);
     if (known.duplicates.length < 2) return false;
     return noteTaken(row, known, stateOfLeaf(this.stateNow(place.partition), place.leaf).vector, isRestored);
   }
@@ -357,13 +355,13 @@ export class Transaction {
       rows.push(this.#toStore(working));
       for (const due of this.context.expiryFilter.dueRows(place, before, row)) rows.push(due);
       for (const due of tombstoneRows(place, before, row, this.context.owners.self)) rows.push(due);
-      for (const due of mergeRows(place, before, row, this.context.owners)) rows.push(due);
+      for (const due of mergeRows(place, before, row, this.context.owners.self)) rows.push(due);
       if (!isPresent(row) && isPresent(before))
         deletions.push({ bucket, key, atMs: this.wallMs, body: this.#deletionOf(working) });
     }
     for (const row of this.#forgotten) rows.push({ ...row, body: null, conflict: false });
     for (const { place, part } of this.edits) rows.push(partRow(place, part));
-    rows.push(...this.receipts.rows(this.wallMs, this.context.owners.mayNoteDuplicates));
+    rows.push(...this.receipts.rows(this.wallMs));
     const { journal, openings } = this.conflicts.commit(nextJournalSeq);
     return { rows, log: this.log, vectors: this.#vectors(), deletions, journal, openings };
   }

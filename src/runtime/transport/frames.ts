@@ -152,8 +152,6 @@ export const helloBody = z.object({
   hasHomes: z.boolean().optional(),
   /** Only on a follower's links for data: the version of its state (cluster/followers/fence.ts). */
   follows: count.optional(),
-  /** Asks a node of an earlier release for its vectors as a difference (replica/sync/vector-diff.ts). */
-  runs: bytes.optional(),
 });
 export type Hello = z.infer<typeof helloBody>;
 export type Traffic = Hello["traffic"];
@@ -162,8 +160,9 @@ export const welcomeBody = z.object({
   node: text,
   region: text,
   protocol: count,
+  /** Always empty, but 0.2.0 requires the field. */
   vectors: z.array(bytes).max(MAX_PARTITIONS),
-  /** The vectors in the short form, or the response to the hello's `runs`. It replaces `vectors`, which is then empty. */
+  /** On a link for data: the vectors of all partitions, in the short form. */
   runs: bytes.optional(),
   keys: count.optional(),
   hasHomes: z.boolean().optional(),

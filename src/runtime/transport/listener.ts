@@ -11,10 +11,8 @@ import { RpcHandlers } from "./rpc.ts";
 
 /** Serves the links of one or more kinds of traffic. */
 export interface PeerService {
-  /** Version vectors that are sent to a caller when its link is accepted. */
-  vectors(): Uint8Array[];
-  /** The same in a shorter form; undefined if the caller reads none. Throws InputError if its request is malformed. */
-  runs?(caller: Hello): Uint8Array | undefined;
+  /** The version vectors that a caller gets when its link is accepted. */
+  runs?(caller: Hello): Uint8Array;
   /** Handles a request. The caller gets the message of a rejection. */
   answer(op: string, body: unknown, caller: Hello): Promise<unknown>;
   /** Handles a one-way message. If it throws InputError, the link ends with that reason. */
@@ -218,12 +216,12 @@ export class PeerListener {
       attribute(stream, hello.region);
       const { node, region, features } = mine;
       const runs = service.runs?.(hello);
-      const vectors = runs ? { vectors: [], runs } : { vectors: service.vectors() };
       link.send(FRAME.welcome, {
         node,
         region,
         protocol: PROTOCOL.max,
-        ...vectors,
+        vectors: [],
+        ...(runs && { runs }),
         ...peerListener.agreed(),
         features,
       });

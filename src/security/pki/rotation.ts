@@ -6,7 +6,7 @@ import type { AgreedSecurity, Security } from "../../core/metadata/schemas.ts";
 import { nodeIn, sorted } from "../../core/metadata/state.ts";
 import { InputError } from "../../kernel/assert.ts";
 import { EMPTY_BYTES, fromBase64, toHex } from "../../kernel/bytes.ts";
-import { hasFeature } from "../../kernel/features.ts";
+import { isBelowBaseLevel } from "../../kernel/features.ts";
 import { type Address, type Env, parseAddress, type Timer } from "../../runtime/env/env.ts";
 import { Refused } from "../../runtime/transport/dial.ts";
 import { LinkError } from "../../runtime/transport/link.ts";
@@ -280,7 +280,7 @@ export class CredentialRotation {
     const { state } = this.#parts.plane;
     const { issuer, gossipKeys } = this.#credentials;
     const [gossipKey] = gossipKeys;
-    if (!state || !hasFeature(state, "agreedSecurity") || !issuer || gossipKey === undefined) return;
+    if (!state || isBelowBaseLevel(state) || !issuer || gossipKey === undefined) return;
     const { certificate } = issuer;
     const authority = { key: keyOf(certificate), certificate: derOf(certificate), bridge: null, trusted: true };
     const hash = toHex(this.#parts.env.sha256(fromBase64(gossipKey)));

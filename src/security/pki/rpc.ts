@@ -67,7 +67,6 @@ export function serveCredentials(
   answer: (request: CredentialRequest, node: string) => Promise<CredentialResponse>,
 ): void {
   peerListener.serve(["security"], {
-    vectors: () => [],
     answer: (_, body, { node }) => answer(parseBody(CREDENTIALS.request, body), node),
   });
 }

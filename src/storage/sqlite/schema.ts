@@ -65,10 +65,8 @@ const MIGRATIONS: readonly string[] = [
 /** The version of a file that contains all commits and needs no commit log, as after a clean stop. */
 const STANDALONE_VERSION = MIGRATIONS.length;
 /** The version of a file whose newest commits may be in the commit log. The tables are the same. Releases that can't read all of the log
- *  would miss acknowledged writes, so they must refuse the file. */
+ *  would miss acknowledged writes, so they must refuse the file. Version 3 is the same, with segments that end in `.log`. */
 const LOG_VERSION = 4;
-/** The same, with segments that end in `.log`. */
-export const FIRST_LOG_VERSION = 3;
 /** The two versions of a file with the table `packed_vectors`: without and with a commit log. */
 const PACKED_VERSION = 5;
 export const SCHEMA_VERSION = 6;

@@ -35,9 +35,6 @@ Some errors have further members, by which a program can decide:
 | \`missesEdits\` | a refusal of [a device's edits](sync-protocol.md) | The node is missing earlier edits of the device. Another node may accept the batch. |
 | \`because\` | \`not-found\`, \`bad-sql\`, \`wrong-type\` | Narrows the type to \`unknown-route\`, \`unknown-table\` or \`has-bounds\`. |
 
-Earlier releases of the client library recognize three of these cases by their details, so nodes keep the phrases \`until all nodes have heard\`,
-\`there is no such call\` and \`no such table\`.
-
 As a rule, a 4xx status means that you must change the request or the data first. A 503 means that the same request may succeed at another node, or after the
 seconds in \`Retry-After\`. Before you retry a write, read [Retries](../build/retries.md): after some errors, the write may already be stored.
 

@@ -1,11 +1,10 @@
 import { dropOf } from "../../../core/metadata/drops.ts";
 import { bucketName } from "../../../core/metadata/schemas.ts";
 import { check } from "../../../db/api.ts";
-import { requireFeature } from "../../../kernel/features.ts";
 import { ProblemError } from "../../../kernel/problem-error.ts";
 import { checkParameters, flagOf, type HttpRequest, parseQuery } from "../../listener/request.ts";
 import { type Api, jsonResponse } from "../handler/api.ts";
-import { checkWrite, commitChange, proposalOf, redirectToLeader, stateOf, timeoutOf } from "../handler/control.ts";
+import { checkWrite, commitChange, proposalOf, redirectToLeader, timeoutOf } from "../handler/control.ts";
 import { mustBeDestroyedEverywhere } from "../security/bucket-keys.ts";
 
 /** `POST /v1/buckets/{bucket}/drop`: starts to drop a bucket with its records and settings. A repeated request returns the running drop. */
@@ -16,7 +15,6 @@ export async function startDrop(api: Api, call: HttpRequest, name: string): Prom
   const redirect = redirectToLeader(api, call);
   if (redirect) return redirect;
   const bucket = check(bucketName, name, "bad-bucket");
-  requireFeature(stateOf(api), "bucketDrops", "drops of buckets");
   const change = { kind: "drop-bucket", bucket } as const;
   const state = await api.plane.read(timeoutOf(call));
   const preview = api.plane.preview(proposalOf(api, call, change));
@@ -43,7 +41,6 @@ export async function cancelDrop(api: Api, call: HttpRequest, name: string): Pro
   const redirect = redirectToLeader(api, call);
   if (redirect) return redirect;
   const bucket = check(bucketName, name, "bad-bucket");
-  requireFeature(stateOf(api), "bucketDrops", "drops of buckets");
   await commitChange(api, call, { kind: "end-drop", bucket, since: null, outcome: "cancelled" });
   return jsonResponse(api, call, await api.db.drops.status(bucket));
 }

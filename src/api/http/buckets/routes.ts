@@ -68,7 +68,7 @@ function dropRoutes(api: Api): Route[] {
         200: "?dryRun: how many records would be deleted, and which members are unreachable",
         202: "the drop has begun: see Location",
         404: "`no-such-bucket`",
-        409: "`members-away`, `bucket-moves`, `key-not-destroyed`, `level-not-final`",
+        409: "`members-away`, `bucket-moves`, `key-not-destroyed`",
       },
     },
     {

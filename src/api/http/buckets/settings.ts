@@ -1,9 +1,8 @@
 import type { z } from "@hono/zod-openapi";
 import { type Bucket, bucketName } from "../../../core/metadata/schemas.ts";
 import type { ControlState } from "../../../core/metadata/state.ts";
-import { check, checkExpirySupported, parseTtlMs, TTL_MS_MAX, type View } from "../../../db/api.ts";
+import { check, parseTtlMs, TTL_MS_MAX, type View } from "../../../db/api.ts";
 import { InputError } from "../../../kernel/assert.ts";
-import { requireFeature } from "../../../kernel/features.ts";
 import { ProblemError } from "../../../kernel/problem-error.ts";
 import { formatDuration, formatSize, parseDurationMs, parseSizeBytes } from "../../../runtime/config/units.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";
@@ -55,7 +54,7 @@ export async function putBucketSettings(api: Api, call: HttpRequest, name: strin
   const redirect = redirectToLeader(api, call);
   if (redirect) return redirect;
   const bucket = check(bucketName, name, "bad-bucket");
-  const change = changeOf(api, check(settingsRequest, await readSmallJson(call), "bad-settings"));
+  const change = changeOf(check(settingsRequest, await readSmallJson(call), "bad-settings"));
   const [version, settings] = await commitSettings(api, call, bucket, change);
   return jsonResponse(api, call, settingsView(bucket, version, settings), { headers: { etag: versionTag(version) } });
 }
@@ -69,7 +68,6 @@ export async function deleteBucketSettings(api: Api, call: HttpRequest, name: st
 }
 
 function changeOf(
-  api: Api,
   { ttl, type, quota, history }: z.infer<typeof settingsRequest>,
 ): (old: Settings) => Settings {
   const ttlMs = typeof ttl === "string" ? parseTtlMs(ttl) : ttl;
@@ -80,9 +78,6 @@ function changeOf(
     ...(quota !== undefined && { quotaBytes: quota === null ? null : parseSizeBytes(quota) }),
     ...(history !== undefined && { historyMs: history === null ? null : parseHistoryMs(history) }),
   };
-  if (ttlMs) checkExpirySupported(api);
-  if (Object.values(named).some((value) => value !== null))
-    requireFeature(stateOf(api), "bucketRules", "a bucket's type, quota and history");
   return ({ ttlMs: oldTtlMs, ...old }) => {
     const next = ttlMs === undefined ? oldTtlMs : ttlMs;
     return { ...old, ...named, ...(typeof next === "number" && { ttlMs: next }) };

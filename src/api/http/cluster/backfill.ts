@@ -47,11 +47,6 @@ export async function takeOffer(api: Api, call: HttpRequest): Promise<Response> 
   const { gaps } = await api.replica.receive(entries);
   return jsonResponse(api, call, {
     gaps: gaps.map(({ partition, actor, from }) => ({ partition, actor, from })),
-    // Below feature level 5, a restore asks for the vectors of a shard with an empty request.
-    ...(shard !== undefined &&
-      entries.length === 0 && {
-        vectors: api.replica.status().partitions.map(({ vector }) => toBase64(vector.encode())),
-      }),
   });
 }
 

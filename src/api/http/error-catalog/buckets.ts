@@ -21,20 +21,8 @@ export const BUCKETS_ERRORS: ErrorSubject = {
         {
           type: "gateway-bucket",
           status: [409],
-          cause: "The bucket belongs to a gateway, so it can't have this home or schema.",
+          cause: "The bucket belongs to a gateway, so it can't have a schema.",
           remedy: "Use another bucket.",
-        },
-        {
-          type: "has-objects",
-          status: [409],
-          cause: "The bucket belongs to the object store, and can't get a home at this feature level.",
-          remedy: "Run `starling upgrade finalize` first.",
-        },
-        {
-          type: "has-a-home",
-          status: [409],
-          cause: "A gateway can't serve this bucket while it lives in a home.",
-          remedy: "Finalize the upgrade. The bucket of locks must live everywhere.",
         },
         {
           type: "no-such-drop",

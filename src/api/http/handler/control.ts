@@ -1,7 +1,7 @@
 import type { CommandRequest } from "../../../cluster/control-plane/api.ts";
 import { clientAddressOf, parseJson, parseTags, stateOf, urlOf, whyTooWeak } from "../../../db/api.ts";
 import { InputError } from "../../../kernel/assert.ts";
-import { hasFeature } from "../../../kernel/features.ts";
+import { isBelowBaseLevel } from "../../../kernel/features.ts";
 import { ProblemError } from "../../../kernel/problem-error.ts";
 import { checkType, mediaType, readBody, readJsonBytes } from "../../listener/body.ts";
 import { checkParameters, type HttpRequest, integerOf, parseQuery } from "../../listener/request.ts";
@@ -34,7 +34,8 @@ export function proposalOf(
   ifVersion: number | null = null,
 ): CommandRequest {
   const reason = reasonOf(call.headers.get("starling-reason")) ?? null;
-  const request = hasFeature(api.plane.state, "requestIds") ? { request: call.id } : {};
+  // The oldest release can't read the id, and its nodes may still vote in a cluster that isn't open yet.
+  const request = isBelowBaseLevel(api.plane.state) ? {} : { request: call.id };
   return {
     ...change,
     ...request,

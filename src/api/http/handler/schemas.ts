@@ -279,7 +279,7 @@ export const leaveSchema = z
     cluster,
     fewerCopies: z.boolean().optional().openapi({
       description:
-        "If true, fewer than three copies are accepted, provided that all other owners are alive. Needs feature level 4.",
+        "If true, fewer than three copies are accepted, provided that all other owners are alive.",
     }),
   })
   .openapi("Leave");

@@ -3,7 +3,6 @@ import { initialPlacement } from "../../../cluster/placement/balancer/initial-pl
 import { regionChangesOfHomes, sharedBackupWarnings } from "../../../cluster/placement/balancer/residency.ts";
 import type { CensusResult } from "../../../cluster/placement/load/bucket-census.ts";
 import type { Result } from "../../../core/metadata/apply.ts";
-import { gatewayBucketsTaken } from "../../../core/metadata/gateway-buckets.ts";
 import { nameOfHome } from "../../../core/metadata/generations.ts";
 import { withKeysFollowing, withSettings } from "../../../core/metadata/home-commands.ts";
 import {
@@ -22,7 +21,6 @@ import { name } from "../../../core/metadata/schemas.ts";
 import type { ControlState } from "../../../core/metadata/state.ts";
 import { check } from "../../../db/api.ts";
 import { compareText } from "../../../kernel/bytes.ts";
-import { hasFeature, requireFeature } from "../../../kernel/features.ts";
 import { ProblemError } from "../../../kernel/problem-error.ts";
 import { checkParameters, flagOf, type HttpRequest, parseQuery } from "../../listener/request.ts";
 import { type Api, baseHeaders, jsonResponse } from "../handler/api.ts";
@@ -37,7 +35,6 @@ import {
   versionTag,
 } from "../handler/control.ts";
 import { mustHaveKeysFor } from "../security/bucket-keys.ts";
-import { mustBeFreeOfGateways } from "./gateway-buckets.ts";
 import { homeIn, homeView, movedFrom } from "./homes.ts";
 import { checkedResharding } from "./resharding.ts";
 
@@ -55,7 +52,6 @@ export const homeRequest = z.strictObject({
 /** A member that has just started may not have opened its shards yet. */
 const OPEN_MS = 2_000;
 const REQUEST_BYTES = 8_192;
-const OTHER_PREFIX = ": choose prefixes with which its name doesn't begin";
 const NEW_HOME = { buckets: [], regions: [], shards: SHARDS_USUAL, outside: "send-on", together: null } as const;
 
 /** `PUT /cluster/homes/{name}`: omitted settings stay as they are. The response is sent when all members know the home, so that the
@@ -66,7 +62,6 @@ export async function putHome(api: Api, call: HttpRequest, id: string): Promise<
   if (redirect) return redirect;
   const home = check(homeName, id, "bad-home");
   const requested = requestIn(api, await readSmallJson(call, REQUEST_BYTES));
-  requireFeature(stateOf(api), "homes", "homes");
   const state = await api.plane.read(timeoutOf(call));
   const old = homeNamed(state, home);
   const settings = settingsOf(requested, old);
@@ -149,7 +144,7 @@ async function validateChange(
   const old = homeNamed(state, home);
   mustHaveNodes(state, settings, old);
   // In a home of one shard, any keys may share a transaction. So clients must not spread them over the holders.
-  const isPublic = !old && settings.shards > 1 && hasFeature(state, "publicHash");
+  const isPublic = !old && settings.shards > 1;
   const ask: ProposedChange = {
     kind: "set-home",
     home,
@@ -162,9 +157,8 @@ async function validateChange(
     ? withSettings(state, home, settings, old.version)
     : new Map(state.homes).set(home, { first: 0, holders: [], version: 0, home, ...settings });
   const next = { ...state, homes };
-  for (const bucket of gatewayBucketsTaken(state, next)) await mustBeFreeOfGateways(api, bucket, OTHER_PREFIX);
   if (String(settings.buckets) !== String(old?.buckets ?? []))
-    await mustStayWhereTheyAre(api, await bucketsOfAll(api, state), state, next);
+    mustStayWhereTheyAre(await bucketsOfAll(api, state), state, next);
   await mustHaveKeysFor(api, withKeysFollowing(next));
   return { ask, next };
 }
@@ -208,13 +202,12 @@ async function bucketsOfAll(api: Api, state: ControlState): Promise<Buckets> {
 }
 
 /** Refuses a change of prefixes that affects existing records. Such a change moves no data, so no request would find them any more. */
-async function mustStayWhereTheyAre(api: Api, buckets: Buckets, before: HomeMap, after: HomeMap): Promise<void> {
+function mustStayWhereTheyAre(buckets: Buckets, before: HomeMap, after: HomeMap): void {
   const nameIn = (map: HomeMap, bucket: string): string => nameOfHome(homeOf(map, bucket)?.home ?? EVERYWHERE_NAME);
   const all = [...new Set(buckets.map(({ bucket }) => bucket))].sort();
   const affected = all.filter((bucket) => nameIn(before, bucket) !== nameIn(after, bucket));
   const [first] = affected;
   if (first === undefined) return;
-  if (!homeOf(before, first)) await mustBeFreeOfGateways(api, first, OTHER_PREFIX);
   const to = nameIn(after, first);
   const others = affected.length > 1 ? ` (and ${affected.length - 1} more)` : "";
   const isNew = homeOf(after, first) !== null && !before.homes.has(to);

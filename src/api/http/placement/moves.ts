@@ -8,7 +8,6 @@ import { homeNamed } from "../../../core/metadata/resharding.ts";
 import { bucketName, name } from "../../../core/metadata/schemas.ts";
 import { type ControlState, sorted } from "../../../core/metadata/state.ts";
 import { check, ownSettingsOf, type View } from "../../../db/api.ts";
-import { requireFeature } from "../../../kernel/features.ts";
 import { ProblemError } from "../../../kernel/problem-error.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";
 import { type Api, jsonResponse, rfc3339 } from "../handler/api.ts";
@@ -23,7 +22,6 @@ import {
   timeoutOf,
 } from "../handler/control.ts";
 import { change, get, type Route } from "../handler/route.ts";
-import { mustBeFreeOfGateways } from "./gateway-buckets.ts";
 
 // The routes and handlers that move a bucket to another home, and that show, pause or cancel the move.
 
@@ -44,7 +42,7 @@ export function moveRoutes(api: Api): Route[] {
     200: "with dryRun: a preview of the move",
     202: "the move has begun",
     404: "`no-such-bucket`, `no-such-home`",
-    409: "`gateway-bucket`, `has-objects`, `bucket-moves`, `same-home`",
+    409: "`bucket-moves`, `same-home`",
   };
   return [
     {
@@ -89,8 +87,6 @@ async function startMove(api: Api, call: HttpRequest, named: string): Promise<Re
   const bucket = check(bucketName, named, "bad-bucket");
   const { to, dryRun = false } = check(moveRequest, await readSmallJson(call), "bad-move");
   const state = stateOf(api);
-  requireFeature(state, "homes", "homes");
-  if (!homeOf(state, bucket)) await mustBeFreeOfGateways(api, bucket);
   const command = { kind: "move-bucket", bucket, to } as const;
   const key = state.bucketKeys.get(bucket);
   if (dryRun || key) mustBePossible(api, call, command);
@@ -166,7 +162,6 @@ async function changeMove(api: Api, call: HttpRequest, named: string, step: keyo
   const redirect = redirectToLeader(api, call);
   if (redirect) return redirect;
   const bucket = check(bucketName, named, "bad-bucket");
-  requireFeature(stateOf(api), "homes", "homes");
   await commitChange(api, call, { kind: "change-move", bucket, step });
   return jsonResponse(api, call, await viewOfBucket(api, bucket));
 }

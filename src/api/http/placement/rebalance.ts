@@ -9,7 +9,6 @@ import type { Order } from "../../../core/metadata/rebalancing.ts";
 import { REFUSALS, Refusal } from "../../../core/metadata/refusals.ts";
 import { name } from "../../../core/metadata/schemas.ts";
 import { check } from "../../../db/api.ts";
-import { requireFeature } from "../../../kernel/features.ts";
 import { ProblemError } from "../../../kernel/problem-error.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";
 import { forecastTransfers, type RebalanceForecast, transferView } from "../cluster/transfers.ts";
@@ -96,7 +95,6 @@ async function moveShard(api: Api, call: HttpRequest): Promise<Response> {
   const redirect = redirectToLeader(api, call);
   if (redirect) return redirect;
   const { dryRun = false, ...request } = check(shardMoveRequest, await readSmallJson(call), "bad-rebalance");
-  requireFeature(stateOf(api), "shardPlacing", "moves of single shards");
   if (!api.placement) throw new ProblemError("not-found", "this node holds no shards");
   const inputs = api.placement.balancer.plannerInputs(await api.plane.read(timeoutOf(call)));
   const transfer = transferOrProblem(inputs, request);

@@ -7,7 +7,6 @@ import { tooManyBuckets } from "../../../core/metadata/reshard-commands.ts";
 import { bucketsPinnedTo, reshardingOf } from "../../../core/metadata/resharding.ts";
 import type { ControlState } from "../../../core/metadata/state.ts";
 import type { View } from "../../../db/api.ts";
-import { requireFeature } from "../../../kernel/features.ts";
 import { ProblemError } from "../../../kernel/problem-error.ts";
 import { Unavailable } from "../../../replica/api.ts";
 import type { HttpRequest } from "../../listener/request.ts";
@@ -24,7 +23,6 @@ export async function checkedResharding(
   old: Readonly<Home>,
   settings: HomeSettings,
 ): Promise<{ readonly ask: ProposedChange; readonly warnings: readonly string[] }> {
-  requireFeature(state, "resharding", "changes of a home's shards");
   mustChangeOnlyShards(old, settings);
   const home = nameOfHome(old.home);
   const isReversal = reshardingOf(state, home) !== undefined;

@@ -1,7 +1,6 @@
 import { z } from "@hono/zod-openapi";
 import { READS_BY } from "../../../core/metadata/homes.ts";
 import { check } from "../../../db/api.ts";
-import { requireFeature } from "../../../kernel/features.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";
 import { type Api, jsonResponse } from "../handler/api.ts";
 import { checkWrite, commitChange, readSmallJson, redirectToLeader, stateOf } from "../handler/control.ts";
@@ -23,6 +22,5 @@ export async function putRouting(api: Api, call: HttpRequest): Promise<Response>
   const redirect = redirectToLeader(api, call);
   if (redirect) return redirect;
   const { reads } = check(routingRequest, await readSmallJson(call), "bad-routing");
-  requireFeature(stateOf(api), "homes", "homes");
   return jsonResponse(api, call, { version: await commitChange(api, call, { kind: "set-routing", reads }), reads });
 }

@@ -3,7 +3,6 @@ import type { PolicyPlace } from "../../../core/metadata/schemas.ts";
 import { placeOfPolicy, sorted } from "../../../core/metadata/state.ts";
 import { RawJson, schemasOf, type View } from "../../../db/api.ts";
 import { InputError } from "../../../kernel/assert.ts";
-import { requireFeature } from "../../../kernel/features.ts";
 import { ProblemError } from "../../../kernel/problem-error.ts";
 import { checkParameters, type HttpRequest, integerOf, parseQuery } from "../../listener/request.ts";
 import { placeOf } from "../conflicts/policies.ts";
@@ -61,21 +60,20 @@ export function schemaHistory(api: Api, call: HttpRequest, bucket: string): Resp
 
 /** `PUT /v1/schemas/{bucket}` */
 export async function putSchema(api: Api, call: HttpRequest, bucket: string): Promise<Response> {
-  const place = placeForSchema(api, call, bucket, ["timeoutMs"]);
+  const place = placeForSchema(call, bucket, ["timeoutMs"]);
   const forwarded = redirectToLeader(api, call);
   if (forwarded) return forwarded;
   const version = await commitChange(api, call, {
     kind: "set-schema",
     ...place,
-    text: await readSchema(call, stateOf(api)),
+    text: await readSchema(call),
   });
   return jsonResponse(api, call, { ...place, version }, { headers: { etag: versionTag(version) } });
 }
 
 /** The bucket and prefix for which a request proposes a schema. Throws if a schema could not take effect there. */
-export function placeForSchema(api: Api, call: HttpRequest, bucket: string, others: readonly string[]): PolicyPlace {
+export function placeForSchema(call: HttpRequest, bucket: string, others: readonly string[]): PolicyPlace {
   const place = placeOf(call, bucket, others);
-  requireFeature(stateOf(api), "schemas", "schemas");
   const [wildcard] = /\*|\{.*?\}|(?<=^|\/)[:$]\w+(?=\/|$)/.exec(place.prefix ?? "") ?? [];
   if (wildcard !== undefined)
     throw new InputError("bad-schema", `a schema's prefix is plain text, in which ${wildcard} would match only itself`);
@@ -85,7 +83,6 @@ export function placeForSchema(api: Api, call: HttpRequest, bucket: string, othe
 /** `DELETE /v1/schemas/{bucket}`: afterwards, the schema of the next shorter prefix applies. The history is kept. */
 export async function deleteSchema(api: Api, call: HttpRequest, bucket: string): Promise<Response> {
   const place = placeOf(call, bucket, ["timeoutMs"]);
-  requireFeature(stateOf(api), "schemas", "schemas");
   const forwarded = redirectToLeader(api, call);
   if (forwarded) return forwarded;
   const version = await commitChange(api, call, { kind: "set-schema", ...place, text: null });

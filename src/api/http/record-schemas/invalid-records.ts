@@ -3,7 +3,6 @@ import { checkBucket, type InvalidRequest } from "../../../db/api.ts";
 import { InputError } from "../../../kernel/assert.ts";
 import { checkParameters, flagOf, type HttpRequest, integerOf, parseQuery } from "../../listener/request.ts";
 import { type Api, jsonResponse } from "../handler/api.ts";
-import { stateOf } from "../handler/control.ts";
 import { contextOf } from "../request/context.ts";
 import { placeForSchema } from "./definitions.ts";
 import { readSchema } from "./schema-body.ts";
@@ -26,11 +25,11 @@ export function listInvalidRecords(api: Api, call: HttpRequest): Promise<Respons
 
 /** `POST /v1/schemas/{bucket}/try`: the records that would be invalid under the schema in the body. */
 export async function trySchema(api: Api, call: HttpRequest, name: string): Promise<Response> {
-  const { bucket, prefix = "" } = placeForSchema(api, call, name, PAGING);
+  const { bucket, prefix = "" } = placeForSchema(call, name, PAGING);
   mustNotBeOfGateway(bucket);
   // A caller who may read only some keys would see the trial pass although other records fail.
   call.caller.must("read", bucket);
-  return respondWithPage(api, call, { bucket, prefix, trial: await readSchema(call, stateOf(api)) });
+  return respondWithPage(api, call, { bucket, prefix, trial: await readSchema(call) });
 }
 
 async function respondWithPage(

@@ -7,7 +7,7 @@ import { SCHEMA_TYPES } from "./schema-body.ts";
 
 const PATH = "/v1/schemas/{bucket}";
 const NO_SCHEMA = { 404: "`no-such-schema`" };
-const BAD_SCHEMA = { 400: "`bad-schema`", 409: "`gateway-bucket`, `level-not-final`" };
+const BAD_SCHEMA = { 400: "`bad-schema`", 409: "`gateway-bucket`" };
 const PAGE = {
   200: "the invalid records among the next ones checked, so a page may be empty; continue with `cursor`",
   503: "a shard did not respond: `missing` names it",

@@ -1,9 +1,7 @@
 import { SCHEMA_BYTES_MAX } from "../../../core/metadata/record-schemas.ts";
-import type { ControlState } from "../../../core/metadata/state.ts";
-import { newerFeatureIn, parseExact, textAt, vetSchema } from "../../../db/api.ts";
+import { parseExact, textAt, vetSchema } from "../../../db/api.ts";
 import { InputError } from "../../../kernel/assert.ts";
 import { fromUtf8, utf8 } from "../../../kernel/bytes.ts";
-import { requireFeature } from "../../../kernel/features.ts";
 import { checkType, readJsonBytes } from "../../listener/body.ts";
 import type { HttpRequest } from "../../listener/request.ts";
 
@@ -16,9 +14,8 @@ const LIMIT = { bytes: 8 * SCHEMA_BYTES_MAX, slug: "body-too-large", setting: "o
 export const DIGITS_MAX = 1_000;
 const TOO_MANY_DIGITS = new RegExp(`(?<!\\d)\\d{${DIGITS_MAX + 1}}`);
 
-/** Resolves with the compact text to store in the cluster state. Rejects with `bad-schema` if the schema could not be enforced, and with
- *  `level-not-final` if some node might not understand it. */
-export async function readSchema(call: HttpRequest, state: ControlState): Promise<string> {
+/** Resolves with the compact text to store in the cluster state. Rejects with `bad-schema` if the schema could not be enforced. */
+export async function readSchema(call: HttpRequest): Promise<string> {
   checkType(call, SCHEMA_TYPES);
   const body = await readJsonBytes(call, LIMIT);
   const sent = textOf(body);
@@ -31,8 +28,6 @@ export async function readSchema(call: HttpRequest, state: ControlState): Promis
     );
   refuseDuplicateMembers(sent);
   vetSchema(text);
-  const newer = newerFeatureIn(text);
-  if (newer) requireFeature(state, "exactSchemas", newer);
   return text;
 }
 

@@ -5,7 +5,6 @@ import { bucketName } from "../../../core/metadata/schemas.ts";
 import type { ControlState } from "../../../core/metadata/state.ts";
 import { check, namesOfBuckets } from "../../../db/api.ts";
 import { present } from "../../../kernel/assert.ts";
-import { requireFeature } from "../../../kernel/features.ts";
 import { ProblemError } from "../../../kernel/problem-error.ts";
 import type { KeyStateOf } from "../../../replica/encryption/bucket-keys.ts";
 import { sleep } from "../../../runtime/async/sleep.ts";
@@ -31,7 +30,6 @@ export async function putBucketKey(api: Api, call: HttpRequest, name: string): P
   const forwarded = redirectToLeader(api, call);
   if (forwarded) return forwarded;
   const bucket = check(bucketName, name, "bad-bucket");
-  requireFeature(stateOf(api), "encryptedBuckets", "encrypted buckets");
   mustNotBeDerived(
     api,
     bucket,
@@ -72,7 +70,6 @@ export async function putDefaultKey(api: Api, call: HttpRequest): Promise<Respon
   checkParameters(parseQuery(call.search), ["timeoutMs"]);
   const forwarded = redirectToLeader(api, call);
   if (forwarded) return forwarded;
-  requireFeature(stateOf(api), "defaultKey", "keys for all new buckets");
   const committed = defaultKeyOf(stateOf(api));
   const { fingerprint, wrapped } = await api.bucketKeys.wrap(DEFAULT_KEY, committed);
   const existing = committed ? [] : await existingBuckets(api, call);

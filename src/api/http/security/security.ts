@@ -8,7 +8,6 @@ import {
 import type { AgreedSecurity, Security } from "../../../core/metadata/schemas.ts";
 import { sorted } from "../../../core/metadata/state.ts";
 import { check, type View } from "../../../db/api.ts";
-import { hasFeature, levelWith } from "../../../kernel/features.ts";
 import { ProblemError } from "../../../kernel/problem-error.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";
 import { issuerFor } from "../cluster/join.ts";
@@ -137,12 +136,7 @@ function committedSecurityOf(api: Api): AgreedSecurity {
   securityOf(api);
   const state = stateOf(api);
   if (state.security) return state.security;
-  if (hasFeature(state, "agreedSecurity"))
-    throw new ProblemError("no-authority", "the members haven't agreed on their authority yet: try again in a moment");
-  throw new ProblemError(
-    "level-not-final",
-    `this takes feature level ${levelWith("agreedSecurity")}: run \`starling upgrade finalize\` first`,
-  );
+  throw new ProblemError("no-authority", "the members haven't agreed on their authority yet: try again in a moment");
 }
 
 function isAlive(api: Api, id: string): boolean {

@@ -1,22 +1,6 @@
 import { z } from "@hono/zod-openapi";
 import { parse } from "lossless-json";
-import {
-  BOUND_MS,
-  type Context,
-  check,
-  type LiveEvent,
-  type LiveQuery,
-  mustBeReadable,
-  mustOfferBound,
-  parseJson,
-  problemOf,
-  type Query,
-  type QueryResult,
-  type SqlValue,
-  toBase64,
-  toJson,
-  type View,
-} from "../../../db/api.ts";
+import { BOUND_MS, type Context, check, type LiveEvent, type LiveQuery, mustBeReadable, parseJson, problemOf, type Query, type QueryResult, type SqlValue, toBase64, toJson, type View } from "../../../db/api.ts";
 import { InputError } from "../../../kernel/assert.ts";
 import { fromUtf8, utf8 } from "../../../kernel/bytes.ts";
 import { nextTurn } from "../../../runtime/async/sleep.ts";
@@ -46,7 +30,7 @@ export async function postQuery(api: Api, call: HttpRequest): Promise<Response> 
   checkParameters(parameters, QUERY_PARAMETERS);
   const accept = call.headers.get("accept") ?? "";
   const isLive = parameters.has("live") || accept.includes("text/event-stream");
-  const bound = boundOf(api, contextOf(call, parameters), isLive);
+  const bound = boundOf(contextOf(call, parameters), isLive);
   const { sql, params } = statementOf(await bodyOf(call));
   const { queries } = api;
   if (!queries) throw new InputError("no-queries", "this node keeps no tables: send the query to another node");
@@ -87,7 +71,7 @@ export function statementOf(json: Uint8Array): Pick<Query, "sql" | "params"> {
   return { sql, params: values.map((value, i) => exact(value, digits.params[i])) };
 }
 
-function boundOf(api: Api, { bound, timeoutMs }: Context, isLive: boolean): Query["bound"] {
+function boundOf({ bound, timeoutMs }: Context, isLive: boolean): Query["bound"] {
   if (!bound && timeoutMs !== undefined)
     throw new InputError(
       "bad-parameter",
@@ -95,7 +79,6 @@ function boundOf(api: Api, { bound, timeoutMs }: Context, isLive: boolean): Quer
     );
   if (bound && isLive)
     throw new InputError("bad-parameter", "a live query takes no maxStaleness: it sends each change when it arrives");
-  mustOfferBound(api, { bound });
   return bound && { ...bound, timeoutMs: timeoutMs ?? BOUND_MS };
 }
 

@@ -74,7 +74,7 @@ export function queryRoutes(api: Api): Route[] {
       body: { [JSON_BODY]: tableRequestSchema },
       answers: {
         200: "committed: every node builds it, or its home's table replicas",
-        409: "`bucket-encrypted`, `table-full`, `level-not-final`",
+        409: "`bucket-encrypted`, `table-full`",
         412: "`version-mismatch`",
       },
       handle: (call, id) => putTable(api, call, id),

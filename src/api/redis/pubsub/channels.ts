@@ -1,5 +1,4 @@
 import { checkKey, type LocalShard } from "../../../db/api.ts";
-import { requireFeature } from "../../../kernel/features.ts";
 import type { Principal } from "../../../security/auth/principal.ts";
 import { fail, nameOf } from "../arguments.ts";
 import type { Words } from "../command-reader.ts";
@@ -23,7 +22,6 @@ export function checkChannels(channels: Words, verb: "read" | "write", caller: P
     const key = checkKey(nameOf(channel, "a channel"), node.config.limits.keyBytes);
     if (!caller.mayRecord(verb, bucket, key)) throw caller.lacksRecord(verb, bucket);
   }
-  requireFeature(node.plane.state, "pubSub", "the commands of pub/sub");
 }
 
 export function checkPublish([channel = "", message = ""]: Words, caller: Principal, node: Node): void {

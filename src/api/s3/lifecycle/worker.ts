@@ -1,6 +1,5 @@
 import { type LocalShard, problemOf } from "../../../db/api.ts";
 import type { Timer } from "../../../runtime/env/env.ts";
-import { allKnowSettings } from "../operations/feature-level.ts";
 import type { S3Services } from "../operations/request-context.ts";
 import type { Holder } from "../records/holder-ops.ts";
 import { DAY_MS } from "../settings/lifecycle-rules.ts";
@@ -36,8 +35,7 @@ export class LifecycleWorker {
   }
 
   async #tick(): Promise<void> {
-    const { router, ops, parts } = this.#services.storage;
-    if (!allKnowSettings(parts)) return;
+    const { router, ops } = this.#services.storage;
     for (const local of router.localShards.filter(isInCharge))
       await this.#checkShard(ops.holderOf(local)).catch((error: unknown) => this.#postpone(null, error));
   }

@@ -16,7 +16,6 @@ import { BUCKET_TAGS_MAX, tagsIn, tagsOfNewBucket } from "../settings/tags.ts";
 import { documentOf } from "../wire/documents.ts";
 import { notImplemented, s3Error } from "../wire/errors.ts";
 import { Element, malformed, parseXml, type Xml, xmlResponse } from "../wire/xml.ts";
-import { allKnowSettings, mustBeKnownToAll } from "./feature-level.ts";
 import { mustStayIn } from "./location.ts";
 import { requestedAccessList } from "./object-annotations.ts";
 import { SETTING_BYTES_MAX } from "./payload.ts";
@@ -34,8 +33,7 @@ async function set<Name extends SettingName>(
   value: SettingValues[Name] | null,
   status: number,
 ): Promise<BufferedResponse> {
-  const { storage, buckets, call, found } = exchange;
-  mustBeKnownToAll(storage.parts, `a bucket's ${name}`);
+  const { buckets, call, found } = exchange;
   if (READ_ACCESS_SETTINGS.includes(name)) call.caller.must("read", found.name);
   const auditAction = `s3.${call.method}-${name.replace(/[A-Z]/g, "-$&")}`.toLowerCase();
   await buckets.configure(call, found, auditAction, { [name]: value });
@@ -127,8 +125,7 @@ export const SETTING_CALLS: Readonly<Record<string, Handler>> = Object.assign(
     "GET acl": (exchange) => xmlResponse("AccessControlPolicy", accessListXml(hasPublicAcl(exchange))),
     "PUT acl": async (exchange) => {
       const acl = aclFor(exchange, exchange.found.settings, await requestedAccessList(exchange), "");
-      // Without the feature `objectSettings`, every bucket is private.
-      return allKnowSettings(exchange.storage.parts) ? set(exchange, "acl", acl, 200) : emptyResponse(200);
+      return set(exchange, "acl", acl, 200);
     },
     "GET policy": (exchange) => {
       const policy = policyOf(exchange);
@@ -174,7 +171,6 @@ export async function createBucket(exchange: Omit<RequestContext, "found">): Pro
   const configuration = await configurationIn(exchange);
   mustStayIn(storage.parts.plane.state, bucket, configuration.textOf("LocationConstraint")?.trim() ?? "");
   const tagging = tagsOfNewBucket(configuration);
-  if (tagging.length > 0) mustBeKnownToAll(storage.parts, "tagging");
   const ownership = headers.get("x-amz-object-ownership");
   const requested: BucketSettings = {
     ...(tagging.length > 0 && { tagging }),

@@ -23,7 +23,6 @@ import { countOf, pathOf } from "../wire/request.ts";
 import { malformed, xmlResponse } from "../wire/xml.ts";
 import { PARTS_MAX, partNumberOf } from "./downloads.ts";
 import { expirationHeaders, factsOfUpload } from "./expiration.ts";
-import { allKnowSettings } from "./feature-level.ts";
 import { withKeepAlive } from "./keep-alive.ts";
 import { checksumHeaders, checksumXml, keptHeaders } from "./metadata.ts";
 import { checksumOf, type Part } from "./multipart-checksums.ts";
@@ -56,11 +55,10 @@ function mustBeEncrypted({ storage, bucket }: RequestContext, upload: Upload): v
 }
 
 export async function createUpload(exchange: RequestContext): Promise<BufferedResponse> {
-  const { storage, uploads, call, headers, bucket, key } = exchange;
+  const { uploads, call, headers, bucket, key } = exchange;
   const algorithm = checksumNamed(headers.get("x-amz-checksum-algorithm"));
   const isFullObject = algorithm === "crc64nvme" || headers.get("x-amz-checksum-type") === "FULL_OBJECT";
-  // A node of an earlier release would complete the upload with a composite checksum. The parts are still verified.
-  const checksum = !isFullObject || (isCrc(algorithm) && allKnowSettings(storage.parts)) ? algorithm : undefined;
+  const checksum = !isFullObject || isCrc(algorithm) ? algorithm : undefined;
   const [id, kept] = [uploads.newId(exchange), keptHeaders(headers)];
   await uploads.create(call, exchange, {
     id,

@@ -5,7 +5,6 @@ import { accessListIn, accessListInHeaders, accessListXml } from "../settings/ac
 import { OBJECT_TAGS_MAX, type Tag, tagsIn, tagsInHeader } from "../settings/tags.ts";
 import { xmlResponse } from "../wire/xml.ts";
 import { findObject, versionHeaders } from "./downloads.ts";
-import { allKnowSettings, mustBeKnownToAll } from "./feature-level.ts";
 import { SETTING_BYTES_MAX } from "./payload.ts";
 import { aclFor, hasPublicAcl } from "./public-access.ts";
 import { emptyResponse, type Handler, type RequestContext } from "./request-context.ts";
@@ -19,10 +18,9 @@ export function requestedAnnotations(
   id: string,
   copied?: readonly Tag[],
 ): Annotations | undefined {
-  const { headers, storage, found } = exchange;
+  const { headers, found } = exchange;
   const header = headers.get("x-amz-tagging");
   const tags = copied ?? (header ? tagsInHeader(header) : undefined);
-  if (tags?.length) mustBeKnownToAll(storage.parts, "tagging");
   const acl = aclFor(exchange, found.settings, accessListInHeaders(headers), id) ?? undefined;
   if (tags?.length) return { tags, acl };
   return acl === undefined ? undefined : { acl };
@@ -43,7 +41,6 @@ async function annotate(exchange: RequestContext, { id }: Version, annotations: 
 }
 
 async function setTags(exchange: RequestContext, tags: readonly Tag[], status: number): Promise<BufferedResponse> {
-  mustBeKnownToAll(exchange.storage.parts, "tagging");
   const object = await findObject(exchange);
   await annotate(exchange, object, { tags });
   return emptyResponse(status, versionHeaders(exchange, object));
@@ -64,8 +61,7 @@ export const ANNOTATION_CALLS: Readonly<Record<string, Handler>> = {
   "PUT acl": async (exchange) => {
     const [canned, object] = [await requestedAccessList(exchange), await findObject(exchange)];
     const acl = aclFor(exchange, exchange.found.settings, canned, object.id);
-    // Without the feature `objectSettings`, every object is private.
-    if (allKnowSettings(exchange.storage.parts)) await annotate(exchange, object, { acl });
+    await annotate(exchange, object, { acl });
     return emptyResponse(200, versionHeaders(exchange, object));
   },
 };

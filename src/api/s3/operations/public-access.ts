@@ -10,7 +10,6 @@ import type { BucketSettings } from "../settings/bucket-settings.ts";
 import { isGranted, type PublicAction, type PublicGrant } from "../settings/policy.ts";
 import { notImplemented, s3Error } from "../wire/errors.ts";
 import { denied } from "./authentication.ts";
-import { mustBeKnownToAll } from "./feature-level.ts";
 import type { RequestContext } from "./request-context.ts";
 
 // Public access in S3: who may make a bucket or object public, and what visitors (callers without the right to read) can then get.
@@ -38,7 +37,6 @@ function isProved(target: Target, key: string, subject: Subject, proof: string |
 export function publish(target: Target, subject: Subject): string {
   const { storage, call, bucket, key } = target;
   const { parts } = storage;
-  mustBeKnownToAll(parts, "public reading");
   // Callers can't grant a right that they don't have.
   call.caller.must("read", bucket);
   // The keys of a home must not appear in any file outside the home's regions.

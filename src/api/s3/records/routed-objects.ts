@@ -1,20 +1,10 @@
 import { type BodyLease, problemOf, type Writer } from "../../../db/api.ts";
-import { Principal } from "../../../security/auth/principal.ts";
 import type { RowKey } from "../../../storage/store.ts";
-import type { RpcHandler } from "../../gateway/rpc.ts";
-import { textAnswer } from "../../listener/gateway-port.ts";
 import { s3Error } from "../wire/errors.ts";
 import { findVersion, unexpired, type Version } from "./layout.ts";
 import { type ChangedKey, NEEDS_BARRIER, type ObjectChange, type Outcome } from "./object-changes.ts";
 import type { ObjectStorage } from "./object-storage.ts";
 import { checkKey } from "./objects.ts";
-
-/** The request that a node of an earlier version sends to the node that it considers the key's home. */
-interface LegacyRequest {
-  readonly order: ObjectChange;
-  readonly author: string;
-  readonly id: string;
-}
 
 /** Reads the objects of all buckets, and routes each change to a holder of its key. A lock also guards objects in other shards, so this
  *  node puts barriers around changes to a lock, on the holders through which its clients read and write. */
@@ -78,17 +68,6 @@ export class RoutedObjects {
     });
   }
 
-  readonly answerOthers: RpcHandler = async (body) => {
-    const { order, author, id } = JSON.parse(body) as LegacyRequest;
-    try {
-      await this.#storage.mustBeReady();
-      return textAnswer(200, JSON.stringify(await this.change({ caller: new Principal(author, null), id }, order)));
-    } catch (error) {
-      const problem = problemOf(error)?.problem;
-      if (!problem) throw error;
-      return textAnswer(problem.status, JSON.stringify(problem));
-    }
-  };
 }
 
 function selectVersion(versions: readonly Version[], Key: string, versionId: string | undefined): Version {

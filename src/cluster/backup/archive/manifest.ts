@@ -6,6 +6,8 @@ import { fromUtf8, utf8 } from "../../../kernel/bytes.ts";
 
 /** The formats that this version reads. docs/reference/backup-format.md describes them. */
 const FORMATS = [1, 2] as const;
+/** The format of new backups. */
+export const FORMAT: Manifest["format"] = 2;
 
 /** One backup: its files, and the state of the cluster when it was made. A reader drops fields that it doesn't know. */
 export interface Manifest {

@@ -1,8 +1,8 @@
+import { FORMAT } from "../archive/manifest.ts";
 import { encodeDifference, type Layout, packTable, VersionVector } from "../../../../crdt/index.ts";
 import { EVERYWHERE_NAME } from "../../../core/metadata/homes.ts";
 import { present } from "../../../kernel/assert.ts";
 import { toBase64 } from "../../../kernel/bytes.ts";
-import { hasFeature } from "../../../kernel/features.ts";
 import type { ActorId } from "../../../kernel/ids.ts";
 import { sizesOf } from "../../../kernel/memory-sizes.ts";
 import { Unavailable } from "../../../replica/api.ts";
@@ -109,13 +109,11 @@ class Backup {
   readonly #throttle: BackupThrottle;
   readonly #files: FileWriter;
   readonly #objects: ObjectWriter | undefined;
-  readonly #format: Manifest["format"];
   /** The stored bytes of chunks and runs. */
   #otherBytes = 0;
 
   constructor(options: BackupOptions) {
     this.#options = options;
-    this.#format = hasFeature(options.circumstances(), "packedVectors") ? 2 : 1;
     this.#throttle = new BackupThrottle(options.env);
     this.#files = new FileWriter(options.archive, options.layout, sizesOf(options.env).backupFileBytes);
     this.#objects = options.objects && new ObjectWriter(options.objects, options.archive, options.before);
@@ -162,7 +160,7 @@ class Backup {
     const manifest: Manifest = {
       ...this.#options.circumstances(),
       owners,
-      format: this.#format,
+      format: FORMAT,
       replica: archive.replica,
       atMs,
       before: before?.name ?? null,
@@ -201,9 +199,8 @@ class Backup {
   async #tableFor(
     now: readonly RawSnapshot[],
     isFull: boolean,
-  ): Promise<{ readonly runs?: BackedUpRuns; readonly bases: readonly VersionVector[] }> {
+  ): Promise<{ readonly runs: BackedUpRuns; readonly bases: readonly VersionVector[] }> {
     const { archive, before, data } = this.#options;
-    if (this.#format === 1) return { bases: [] };
     if (before?.runs && !isFull) return { runs: { ...before.runs, sizeBytes: 0 }, bases: before.table.vectors };
     const bases = now.map(({ vector }) => vector);
     const runs = await putRuns(archive, packTable(data.actors, bases), sizesOf(this.#options.env).backupFileBytes);
@@ -252,7 +249,7 @@ class Backup {
   }
 
   async #readSnapshot(snapshot: RawRows): Promise<void> {
-    const vectors = new Map([...snapshot.vectors].map(([id, vector]) => [id, rowsTag(this.#format, vector)]));
+    const vectors = new Map([...snapshot.vectors].map(([id, vector]) => [id, rowsTag(FORMAT, vector)]));
     const vectorOf = (id: number): Uint8Array => present(vectors.get(id), "a copy has rows of its partitions only");
     const empty = new Set(vectors.keys());
     for (;;) {

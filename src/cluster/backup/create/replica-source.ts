@@ -1,3 +1,4 @@
+import { BASE_LEVEL } from "../../../kernel/features.ts";
 import { hasRegionOrder, regionsOf } from "../../../core/conflicts/policy.ts";
 import { homeOf } from "../../../core/metadata/homes.ts";
 import { isVacant } from "../../../core/metadata/resharding.ts";
@@ -130,7 +131,7 @@ function metadataOf({ config, replica, plane }: ReplicaParts): BackupMetadata {
   return {
     cluster: { id, name: plane.state?.cluster.name ?? name },
     node: replica.node,
-    featureLevel: replica.owners.featureLevel,
+    featureLevel: state?.featureLevel ?? BASE_LEVEL,
     requiresToken: config.clients === "tokens" || (config.clients !== "open" && Boolean(state?.issuers.size)),
     ...(state && hasRegionOrder(state) && { regions: Object.fromEntries(regionsOf(state)) }),
     bucketKeys: [...(plane.state?.bucketKeys.values() ?? [])].map(({ bucket, fingerprint, wrapped }) => ({

@@ -1,8 +1,7 @@
 import { decodeEntry, includes, VersionVector } from "../../../../crdt/index.ts";
 import type { ControlState } from "../../../core/metadata/state.ts";
 import { fromBase64, utf8 } from "../../../kernel/bytes.ts";
-import { hasFeature } from "../../../kernel/features.ts";
-import { type ActorId, parseActorId } from "../../../kernel/ids.ts";
+import type { ActorId } from "../../../kernel/ids.ts";
 import { readableOf } from "../../../replica/encryption/envelope.ts";
 import { allShards, EVERYWHERE, type Shard } from "../../placement/shard-map.ts";
 import type { Archive } from "../archive/archive.ts";
@@ -55,7 +54,7 @@ export async function offer(archive: Archive, send: SendRequest): Promise<Offere
   return { taken, waiting, leftOut, ...objects };
 }
 
-function receiverOf({ number }: Shard, { cluster, featureLevel }: ControlState, send: SendRequest): Receiver {
+function receiverOf({ number }: Shard, { cluster }: ControlState, send: SendRequest): Receiver {
   const isShard = number !== EVERYWHERE.number;
   const post = async (query: string, body: Uint8Array): Promise<OfferResponse> => {
     const path = `/cluster/offer?proof=${cluster.saltProof}${isShard ? `&shard=${number}` : ""}${query}`;
@@ -70,15 +69,7 @@ function receiverOf({ number }: Shard, { cluster, featureLevel }: ControlState, 
     } while (left.length > 0);
     return vectors;
   };
-  // Earlier releases can only send the vectors of all runs.
-  const ofAll = async (runs: ReadonlySet<ActorId>): Promise<readonly VersionVector[]> => {
-    const response = await receive([]);
-    const all = isShard
-      ? vectorsOf(response)
-      : vectorsIn((await (await send("GET", "/v1/partitions")).json()) as PartitionsResponse);
-    return all.map((vector) => restrictedTo(runs, vector));
-  };
-  return { receive, written: hasFeature({ featureLevel }, "packedVectors") ? ofRuns : ofAll };
+  return { receive, written: ofRuns };
 }
 
 /** The entries that a vector has for these runs. */
@@ -135,15 +126,4 @@ interface OfferResponse {
   readonly gaps: readonly unknown[];
   /** In response to `runs`, and from a shard in response to an empty request. */
   readonly vectors: readonly string[];
-}
-
-interface PartitionsResponse {
-  readonly partitions: readonly { readonly vector: Readonly<Record<string, number>> }[];
-}
-
-function vectorsIn({ partitions }: PartitionsResponse): readonly VersionVector[] {
-  return partitions.map(({ vector }) => {
-    const entries = Object.entries(vector).map(([actor, seq]): [ActorId, number] => [parseActorId(actor), seq]);
-    return new VersionVector(entries);
-  });
 }

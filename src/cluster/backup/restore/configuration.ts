@@ -1,3 +1,4 @@
+import { foldsSinceRestore } from "../../../core/metadata/old-levels.ts";
 import { hasRegionOrder } from "../../../core/conflicts/policy.ts";
 import { isEncrypted } from "../../../core/metadata/default-key.ts";
 import { hasPlace, withPlace } from "../../../core/metadata/dropped-keys.ts";
@@ -5,7 +6,6 @@ import { isWithinHome, nameOfHome } from "../../../core/metadata/generations.ts"
 import { homeOf } from "../../../core/metadata/homes.ts";
 import type { BucketKey } from "../../../core/metadata/schemas.ts";
 import { type ControlState, sorted } from "../../../core/metadata/state.ts";
-import { hasFeature } from "../../../kernel/features.ts";
 import type { Plan } from "./plan.ts";
 import { rightsAfterRestore } from "./rights.ts";
 
@@ -102,9 +102,8 @@ export function restoredState(bootstrapped: ControlState, restored: Restored): R
     ...unfinishedIn(state),
     ...laterHomes(restored),
   ];
-  // A restore is an upgrade, too.
-  const foldsSinceMs = newest.foldsSinceMs ?? (hasFeature(newest, "folds") ? null : Math.floor(restored.nowMs));
-  const folds = foldsSinceMs === null ? {} : { foldsSinceMs };
+  const foldsSinceMs = foldsSinceRestore(newest, restored.nowMs);
+  const folds = foldsSinceMs === undefined ? {} : { foldsSinceMs };
   return { state: { ...bootstrapped, ...copied, ...rights, ...keys, ...folds, tables, version }, leftOut };
 }
 

@@ -75,7 +75,6 @@ export async function makeData<T = null>(
   };
   const keys = new BucketKeys(env, onFailure);
   const owners = new ReplicaSet(id as NodeId, [{ id: id as NodeId, region: region as Region }]);
-  owners.agree(plan.newest.featureLevel);
   let replica: Replica | null = null;
   try {
     replica = await Replica.open({
@@ -166,8 +165,8 @@ async function fillRows<T>(
 
 /** Stores the vectors of the rows, which are also the floors of the empty log. A floor without sums makes the next start recompute the
  *  sums from the rows. */
-async function putVectors(store: Store, { chain: { rowsAt, actors }, newest }: Plan): Promise<void> {
-  const packer = new VectorPacker(newest);
+async function putVectors(store: Store, { chain: { rowsAt, actors } }: Plan): Promise<void> {
+  const packer = new VectorPacker();
   for (const [id, vector] of rowsAt.entries()) {
     const partition = { id, state: { vector, floor: vector }, actors, packed: null };
     if (packer.isDue(partition)) {

@@ -1,7 +1,6 @@
 import type { Order } from "../../../core/metadata/rebalancing.ts";
 import type { ControlState } from "../../../core/metadata/state.ts";
 import { InputError } from "../../../kernel/assert.ts";
-import { hasFeature } from "../../../kernel/features.ts";
 import { PeriodicTask } from "../../../runtime/async/periodic-task.ts";
 import type { Config } from "../../../runtime/config/types.ts";
 import type { Env } from "../../../runtime/env/env.ts";
@@ -149,7 +148,7 @@ export class Balancer {
   #withRelief({ loads }: Leadership, inputs: PlannerInputs, planned: Plan): Plan {
     const { env, config } = this.#options;
     const { moves, sharding } = inputs.state;
-    if (!config.settings["homes.balance_load"] || !hasFeature(inputs.state, "shardPlacing")) return planned;
+    if (!config.settings["homes.balance_load"]) return planned;
     if (moves.size + planned.transfers.length + planned.corrections.length > 0 || sharding?.resharding) return planned;
     loads.note(inputs, env.clock.monotonicMs());
     const relief = relieveHotNode(inputs, loads.periods);

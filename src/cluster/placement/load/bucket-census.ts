@@ -1,5 +1,4 @@
 import { z } from "zod";
-import { GATEWAY_PORTS } from "../../../core/metadata/gateway-buckets.ts";
 import type { ControlState } from "../../../core/metadata/state.ts";
 import type { Replica } from "../../../replica/replica.ts";
 import { ignoreTransient } from "../../../replica/types/transient-errors.ts";
@@ -30,8 +29,6 @@ const resultSchema = z.object({
   buckets: z.array(z.object({ home: text, bucket: text })).nullable(),
   /** The member's `backup.to`. Earlier versions don't send it. */
   backupTo: z.string().max(4_096).exactOptional(),
-  /** The GATEWAY_PORTS that the member has set. Earlier versions don't send them. */
-  ports: z.array(text).max(64).exactOptional(),
 });
 export type CensusResult = z.infer<typeof resultSchema>;
 const CENSUS = { channel: "census", request: inHead(requestSchema), response: inHead(resultSchema) };
@@ -101,7 +98,6 @@ export class BucketCensus {
       isReady: shards.notReady().length === 0,
       buckets: counted && shards.areOpen ? buckets : null,
       backupTo: config.settings["backup.to"],
-      ports: GATEWAY_PORTS.filter((port) => config.settings[port]),
     };
   }
 }

@@ -1,5 +1,4 @@
 import { decodeRow } from "../../../../crdt/index.ts";
-import { hasFeature } from "../../../kernel/features.ts";
 import { Unavailable } from "../../../replica/api.ts";
 import type { ChunkSource } from "../../../replica/chunks/fetch.ts";
 import type { MigratedRecord } from "../../../replica/migration/source.ts";
@@ -28,8 +27,6 @@ export async function mustHaveChunks(
   { context, bucket, now: { state } }: Attempt,
   shards: readonly Shard[],
 ): Promise<void> {
-  // Below this level no bucket of objects moves, and nodes may not know this call.
-  if (!hasFeature(state, "gatewayHomes")) return;
   const replicas = shards.flatMap((shard) => serving(state, shard).map((node) => ({ node, shard: shard.number })));
   await allOf(
     [...Map.groupBy(replicas, ({ node }) => node)].map(([node, own]) =>

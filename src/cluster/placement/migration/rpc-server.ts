@@ -114,7 +114,7 @@ export class MigrationRpcServer {
       chunks,
     }: LocalReplica): Promise<MigrationResponse<"stand">[number]> => {
       const watermarks = this.#watermarksOf(replica);
-      if (move.phase === "copying" && shard.home === move.from) await watermarks.prepare(state);
+      if (move.phase === "copying" && shard.home === move.from) await watermarks.prepare();
       const stopped = move.phase === "clearing" ? watermarks.of(move.since) : null;
       return {
         shard: shard.number,

@@ -1,7 +1,6 @@
 import { ActorIndex, packTable, ShortVectors, unpackTable, VersionVector } from "../../../../crdt/index.ts";
 import { present } from "../../../kernel/assert.ts";
 import { fromUtf8, utf8 } from "../../../kernel/bytes.ts";
-import { hasFeature } from "../../../kernel/features.ts";
 import { Unavailable } from "../../../replica/api.ts";
 import type { Replica } from "../../../replica/replica.ts";
 import { Mutex } from "../../../storage/mutex.ts";
@@ -10,7 +9,7 @@ import { holding } from "./homes.ts";
 import type { Replicas } from "./replicas.ts";
 import type { EncodedVectors, MigrationRequest, MigrationResponse, Vectors } from "./rpc-messages.ts";
 
-// Encodes the vectors in the calls of a move. From feature level 5 on they travel in the short form. A coordinator may not hold the shard,
+// Encodes the vectors in the calls of a move. They travel in the short form. A coordinator may not hold the shard,
 // and the vectors may be of an earlier moment, so a receiver that can't fill them in fetches exactly these vectors from their sender.
 
 /** How many vectors with different earlier runs are kept for a partition. Usually all nodes have the same earlier runs. */
@@ -70,7 +69,6 @@ export class VectorCodec {
 
   encode(shard: Shard, vectors: Vectors): EncodedVectors {
     const { state } = this.#options.replicas;
-    if (!hasFeature(state, "packedVectors")) return vectors.map((vector) => vector.encode());
     const known = this.#knownOf(shard.number);
     const short = ShortVectors.of(known.actors, vectors, holding(state, shard));
     for (const [partition, vector] of vectors.entries()) known.keep(short, partition, vector);

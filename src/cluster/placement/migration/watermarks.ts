@@ -2,7 +2,6 @@ import { decodeDifference, encodeDifference, packTable, unpackTable, VersionVect
 import type { ControlState } from "../../../core/metadata/state.ts";
 import { present } from "../../../kernel/assert.ts";
 import { fromBase64, toBase64 } from "../../../kernel/bytes.ts";
-import { hasFeature } from "../../../kernel/features.ts";
 import { type LocalState, Unavailable } from "../../../replica/api.ts";
 import type { RunTable } from "../../../replica/rows/run-table.ts";
 import { Mutex } from "../../../storage/mutex.ts";
@@ -37,9 +36,9 @@ export class CutoverWatermarks {
   }
 
   /** Saves the table while the bucket is still open, so that `keep` has little to write. Rejects with Unavailable. */
-  prepare(state: ControlState): Promise<void> {
+  prepare(): Promise<void> {
     return this.#saving.run(async () => {
-      if (this.#table || !hasFeature(state, "packedVectors")) return;
+      if (this.#table) return;
       const table = this.#runs.vectors();
       await this.#save(TABLE_NOTE, packTable(this.#runs.actors, table).map(toBase64).join(" "));
       this.#table = table;
@@ -48,7 +47,7 @@ export class CutoverWatermarks {
 
   /** Rejects with Unavailable. */
   async keep(state: ControlState, since: number, vectors: Vectors): Promise<void> {
-    await this.prepare(state);
+    await this.prepare();
     const table = this.#table;
     const texts = vectors.map((vector, at) => toBase64(encodeDifference(vector, table?.[at] ?? new VersionVector())));
     const running = new Set([...state.moves.values()].map((move) => move.since));

@@ -42,7 +42,6 @@ export class ClientLinks {
       onDialFailed: (peer, reason) => env.log.debug("client-link.not-opened", { peer, reason }),
     });
     peerListener.serve(["client"], {
-      vectors: () => [],
       answer: (op) => Promise.reject(new InputError("unknown-op", `unknown request: ${op}`)),
       linked: (link, { node }) => new Channels(link, (kind, channel) => void this.#accept(kind, channel, node)),
     });

@@ -148,7 +148,7 @@ export class HeldShard {
     if (this.folderExisted) replica.owners.mayBeMore = () => sole.isInDoubt();
     const resolver = new ConflictResolver({ replica, policies, env });
     closers.push(() => resolver.stop());
-    ({ documents: this.documents, hub: this.hub } = openEditing({ config, env, replica, plane, engines }, closers));
+    ({ documents: this.documents, hub: this.hub } = openEditing({ config, env, replica, engines }, closers));
     const blobs = env.disk.openBlobs(folderOf(config, shard.name));
     const shardEnv = { ...env, log: env.log.child({ shard: shard.name }) };
     this.chunks = openChunks({ config, env: shardEnv, replica, blobs, everywhere: parts.chunks }, closers);
@@ -243,7 +243,6 @@ export class HeldShard {
     if (state.buckets !== this.#followed?.buckets) owners.ttls = ttlsOf(state);
     this.#followed = state;
     if (this.role !== "left") this.role = roleIn(holders, node);
-    owners.agree(state.featureLevel);
     owners.past = state;
     owners.fence = fenceOf(state, { sha256: env.sha256, salt: config.cluster.salt }, this.shard);
     // A former holder that starts with an outdated holder table still requests the entries that it is missing.
@@ -299,7 +298,7 @@ async function openReplica(parts: ShardParts, shard: Shard, state: ControlState,
   const onFailure = (reason: string): void => parts.onFailure(`shard ${shard.name} in ${folder}: ${reason}`);
   const owners = new ReplicaSet(config.node.id, ownersAmong(state, holdersOf(state, shard)?.holds ?? [], cluster));
   owners.notServing = `this node is opening shard ${shard.name}`;
-  const store = new DeltaRowStore(await env.disk.openStore(folder, "shard"), owners, sizesOf(env));
+  const store = new DeltaRowStore(await env.disk.openStore(folder, "shard"), sizesOf(env));
   closers.push(() => store.close());
   const bucketKeys = new BucketKeys(env, onFailure);
   const replica = await Replica.open({

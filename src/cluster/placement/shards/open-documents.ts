@@ -1,5 +1,3 @@
-import type { ControlState } from "../../../core/metadata/state.ts";
-import { requireFeature } from "../../../kernel/features.ts";
 import type { ReplicaApi } from "../../../replica/api.ts";
 import { DocumentCompaction } from "../../../replica/documents/compaction.ts";
 import { Documents } from "../../../replica/documents/documents.ts";
@@ -21,16 +19,14 @@ export interface EditingParts {
   readonly config: Config;
   readonly env: Env;
   readonly replica: ReplicaApi;
-  readonly plane: { readonly state: ControlState | null };
   /** All replicas of a node share these. */
   readonly engines: Engines | undefined;
 }
 
-export function openEditing({ config, env, replica, plane, engines }: EditingParts, closers: Closer[]): Editing {
+export function openEditing({ config, env, replica, engines }: EditingParts, closers: Closer[]): Editing {
   const { timers, clock, log } = env;
   const { limits, replication } = config;
-  const mayEdit = (): void => requireFeature(plane.state, "documents", "documents");
-  const documents = new Documents({ engines, replica, timers, limits, mayEdit });
+  const documents = new Documents({ engines, replica, timers, limits });
   const hub = new Hub({ documents, replica, clock });
   const compaction = new DocumentCompaction({ replica, clock, timers, log, replication, engines: documents });
   closers.push(() => {

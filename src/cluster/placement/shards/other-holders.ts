@@ -79,7 +79,7 @@ export class OtherHolders {
     this.#isOffering = true;
     const { partitions } = this.#replica.status();
     const offers = this.#replica.readiness.peers().map((peer) => {
-      const floors = partitions.map(({ floor, vector }) => this.#replica.vectors.encode(peer, floor, vector));
+      const floors = partitions.map(({ floor, vector }) => this.#replica.vectors.encode(floor, vector));
       return callRpc(peer, SNAPSHOT_OFFER, { floors }, RPC_TIMEOUT_MS).catch(ignoreTransient);
     });
     void Promise.all(offers).then(() => {

@@ -1,3 +1,4 @@
+import { isBelowBaseLevel } from "../../../kernel/features.ts";
 import type { Step } from "../../../core/metadata/holder-commands.ts";
 import { formerSince, isInside } from "../../../core/metadata/homes.ts";
 import type { ControlState } from "../../../core/metadata/state.ts";
@@ -143,7 +144,7 @@ export class Shards {
   #follow(): void {
     const { plane, everywhere, env, config } = this.#parts;
     const { state } = plane;
-    if (!state?.sharding) return;
+    if (!state?.sharding || isBelowBaseLevel(state)) return;
     everywhere.owners.homes.areKnown = true;
     everywhere.peerListener.hasHomes = true;
     everywhere.owners.fence = fenceOf(state, { sha256: env.sha256, salt: config.cluster.salt }, EVERYWHERE);

@@ -2,7 +2,6 @@ import { AbsentValues, SIDES, VersionVector } from "../../../../crdt/index.ts";
 import { InputError, present } from "../../../kernel/assert.ts";
 import { utf8 } from "../../../kernel/bytes.ts";
 import { markKey } from "../../../kernel/device-mark-keys.ts";
-import { requireFeature } from "../../../kernel/features.ts";
 import { fnv1a } from "../../../kernel/hashing.ts";
 import { ProblemError } from "../../../kernel/problem-error.ts";
 import { type ClientWrite, type Receipt, RefusedItem, type WriteResult } from "../../../replica/api.ts";
@@ -61,7 +60,6 @@ export function isEditBatch({ items, terms }: Batch): boolean {
 }
 
 export async function runEditBatch(local: LocalShard, context: Context, batch: Batch): Promise<BatchOutcome> {
-  requireFeature(local.plane.state, "namedEdits", "edits that name their values");
   const items = checkEditBatch(batch);
   const awaited = awaitedBy(local, context, items);
   const before = sessionOf(local, context);

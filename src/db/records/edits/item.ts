@@ -18,7 +18,6 @@ import {
   type VersionVector,
 } from "../../../../crdt/index.ts";
 import { InputError } from "../../../kernel/assert.ts";
-import { hasFeature } from "../../../kernel/features.ts";
 import type { ClientWrite } from "../../../replica/api.ts";
 import type { LocalShard } from "../../local-shard.ts";
 import { elementFrom } from "../../values/values.ts";
@@ -82,7 +81,7 @@ export function requestOfItem(local: LocalShard, request: ClientWrite, state: It
   };
   return {
     ...request,
-    ops: withRepeatedCounts(withResetValues(local, withoutUndone(request.ops, seen), item, state), edit, names),
+    ops: withRepeatedCounts(withResetValues(withoutUndone(request.ops, seen), item, state), edit, names),
     seen,
     guard,
     ...(all && { isOfSeenRecord: isOfShownRecord(all) }),
@@ -167,8 +166,8 @@ type Ops = readonly (Op | BackOp)[];
 
 /** A reset of a counter that its author saw leaves a counter at 0, even if its counts haven't reached this node. If they have, and
  *  were deleted since, the counter stays deleted (I16). */
-function withResetValues({ replica }: LocalShard, ops: Ops, { unseen }: EditItem, state: ItemState): Ops {
-  if (hasAllSeen(state) && hasFeature(replica.owners, "dependentResets")) return ops;
+function withResetValues(ops: Ops, { unseen }: EditItem, state: ItemState): Ops {
+  if (hasAllSeen(state)) return ops;
   return ops.map((op) =>
     "slot" in op && op.slot.op === "reset" && !unseen.some(({ path }) => startsWith(op.path, path))
       ? { ...op, slot: { op: "reset", leavesDot: true } }

@@ -13,7 +13,6 @@ import type { Replaced } from "../../../core/conflicts/offline-timestamps.ts";
 import { InputError } from "../../../kernel/assert.ts";
 import { fromBase64Url, fromUtf8, toBase64Url, utf8, Writer } from "../../../kernel/bytes.ts";
 import { isJsonType } from "../../../kernel/content-types.ts";
-import { hasFeature } from "../../../kernel/features.ts";
 import { parseActorId } from "../../../kernel/ids.ts";
 import { equalMacs } from "../../../kernel/mac.ts";
 import type { RowKey } from "../../../storage/store.ts";
@@ -74,9 +73,8 @@ export class RecordNames {
   }
 
   #hasProvenance(cells: readonly Cell[]): boolean {
-    const { plane, policies } = this.#local;
+    const { policies } = this.#local;
     return (
-      hasFeature(plane.state, "provenanceNames") &&
       policies.of(this.#key.bucket, this.#key.key).name === "json-merge" &&
       this.#provenanceChars < PROVENANCE_CHARS_MAX &&
       cells.some(mayBeObject)

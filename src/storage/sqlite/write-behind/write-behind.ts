@@ -4,7 +4,6 @@ import { type Commit, DiskFullError, withoutPackedEntries } from "../../store.ts
 import { type CommitLog, LogUnavailableError } from "../commit-log/commit-log.ts";
 import type { FlushPosition, Stream } from "../commit-log/streams.ts";
 import type { Failure } from "../failure.ts";
-import { FIRST_LOG_VERSION } from "../schema.ts";
 import type { FileState, WriterState } from "../writer-state.ts";
 import { decodeCommit, type EncodedCommit, encodeCommit } from "./commit-codec.ts";
 import { Memtable, memtablesFrom } from "./memtable.ts";
@@ -118,7 +117,6 @@ export class WriteBehind {
       // Packed vectors must become durable together with the schema version that makes earlier releases refuse the file.
       if (!mayBuffer || commit.packed) return await this.#writeDirectly(encoded);
       const stream = this.#stream ?? (await this.#beginStream());
-      if (this.#options.state.file.version === FIRST_LOG_VERSION) await this.#raiseVersion();
       await this.#options.log.append(stream, encoded.payload);
       this.#add(encoded, stream.lastSeq);
       this.#active.noteOrder(commit.log);
@@ -188,14 +186,6 @@ export class WriteBehind {
       }
       this.#stream = stream;
       return stream;
-    });
-  }
-
-  /** A stream that an earlier release began continues in segments which that release ignores. So make that release refuse the file. */
-  #raiseVersion(): Promise<void> {
-    const { file, state } = this.#options;
-    return file.inTurn(async () => {
-      state.file = await file.write(new Memtable(), state.file.position);
     });
   }
 

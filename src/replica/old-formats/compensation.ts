@@ -11,13 +11,10 @@ import { together } from "../write/atomic-writes.ts";
 import { type Author, writeOwn } from "../write/local-write.ts";
 import type { Transaction } from "../write/transaction.ts";
 
-// Compensating writes for duplicate requests. Below feature level 3, some members can't read which values are
-// duplicates of each other. Entries written at those levels say too little about shares of bounded counters, even after
-// an upgrade. So if two nodes accepted the same request, the node with the greater dot undoes its duplicate when it
-// receives the other one. Duplicates that were both written at level 3 or above are never undone, because they count as
-// one value.
-
-const LEVEL = 2;
+// Compensating writes for duplicate requests. An entry that was written below feature level 3 doesn't say which of its
+// values are duplicates of another entry's. So if two nodes accepted the same request before an upgrade, the node with
+// the greater dot undoes its duplicate when it receives the other one. Duplicates that were both written at level 3 or
+// above are never undone, because they count as one value.
 
 const TAKEN_BACK = { author: "starling", reason: "a repeated request counts once" };
 
@@ -92,5 +89,5 @@ function tryPlan(row: Row, ops: readonly Op[], actor: ActorId): ReturnType<typeo
     ),
   );
   if (present.length === 0) return { adds: [], removes: [] };
-  return planRecord(row, present, "blind", actor, LEVEL, { nowMs: 0 });
+  return planRecord(row, present, "blind", actor, { nowMs: 0 });
 }

@@ -1,18 +1,11 @@
-import { assert } from "../../kernel/assert.ts";
-import { type Reader, Writer } from "../../kernel/bytes.ts";
+import type { Reader } from "../../kernel/bytes.ts";
 import { parseActorId } from "../../kernel/ids.ts";
 import type { RowKey, Store } from "../../storage/store.ts";
-import {
-  type Receipt,
-  type ReceiptCount,
-  type ReceiptDuplicate,
-  readPath,
-  writePath,
-} from "../idempotency/receipt-fields.ts";
+import { type ReceiptCount, type ReceiptDuplicate, readPath } from "../idempotency/receipt-fields.ts";
 import { auxPrefix } from "../rows/aux-rows.ts";
 
-// Idempotency receipts as feature levels below 3 store them: in four buckets that take turns, each for half a day, and
-// with one entry in each receipt. Those levels read no other buckets.
+// Idempotency receipts as feature levels below 3 have stored them: in four buckets that take turns, each for half a day, and
+// with one entry in each receipt.
 
 const HOUR_MS = 3_600_000;
 const OLD_PERIOD_MS = 12 * HOUR_MS;
@@ -31,7 +24,7 @@ export function forgottenBucket(nowMs: number): string {
   return oldBucketAt(Math.floor(nowMs / OLD_PERIOD_MS) + 1);
 }
 
-/** The possible keys of a request's old receipt. The first is the key under which a receipt is stored now. */
+/** The possible keys of a request's old receipt. */
 export function oldKeys(record: RowKey, id: string, nowMs: number): RowKey[] {
   const period = Math.floor(nowMs / OLD_PERIOD_MS);
   return Array.from({ length: OLD_KNOWN }, (_, i) => ({
@@ -41,7 +34,7 @@ export function oldKeys(record: RowKey, id: string, nowMs: number): RowKey[] {
 }
 
 /** Finds out whether the old buckets must still be read. Receipts may remain there for a day and a half after the
- *  cluster has reached feature level 3. */
+ *  upgrade. */
 export class OldReceiptProbe {
   readonly #store: Store;
   #hasAny = true;
@@ -51,12 +44,7 @@ export class OldReceiptProbe {
     this.#store = store;
   }
 
-  /** @param mayNoteDuplicates false while the cluster still writes old receipts */
-  async hasAny(mayNoteDuplicates: boolean, nowMs: number): Promise<boolean> {
-    if (!mayNoteDuplicates) {
-      this.#nextCheckMs = 0;
-      return true;
-    }
+  async hasAny(nowMs: number): Promise<boolean> {
     if (nowMs < this.#nextCheckMs) return this.#hasAny;
     const probe = { prefix: "", limit: 1, maxBytes: 1 };
     const scans = await Promise.all(oldBuckets.map((bucket) => this.#store.scanKeys({ bucket, ...probe })));
@@ -67,22 +55,6 @@ export class OldReceiptProbe {
 }
 
 export const OLD_VERSION = 1;
-
-/** Encodes a receipt with a single entry, as feature levels below 3 read it. */
-export function encodeOld(receipt: Receipt): Uint8Array {
-  const [only] = receipt.duplicates;
-  assert(only !== undefined, "a request counts by some entry");
-  const { actor, first, last, counted } = only;
-  const out = new Writer().u8(OLD_VERSION).bytes(receipt.idempotencyKey.id).bytes(receipt.idempotencyKey.body);
-  out.text(actor).uint(first).uint(last).uint(counted.length);
-  for (const { path, added } of counted) {
-    const isNegative = added.minus > 0n;
-    writePath(out, path)
-      .u8(isNegative ? 1 : 0)
-      .bigUint(isNegative ? added.minus : added.plus);
-  }
-  return out.finish();
-}
 
 export function readOld(input: Reader): ReceiptDuplicate {
   const [actor, first, last] = [parseActorId(input.text()), input.uint(), input.uint()];
