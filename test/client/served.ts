@@ -17,7 +17,6 @@ export async function served(
   limits: Parameters<typeof realNode>[0] = {},
 ) {
   const node = await realNode(limits);
-  node.replica.owners.featureLevel = 3; // as of a cluster that begins today
   const asked: string[] = [];
   const send: NonNullable<Options["fetch"]> = async (url, init) => {
     const path = String(url).replace(/^http:\/\/\w+/, "");

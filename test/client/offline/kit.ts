@@ -10,7 +10,6 @@ import {
 import type { Edit } from "../../../src/client/offline/device.ts";
 import { openOn } from "../../../src/client/offline/offline.ts";
 import type { Offline, OfflineOptions } from "../../../src/client/offline/types.ts";
-import { levelWith } from "../../../src/kernel/features.ts";
 import { makeTestEnv } from "../../api/http/test-env.ts";
 import { served } from "../served.ts";
 import { MemoryDevice, type MemoryTab } from "./memory-device.ts";
@@ -79,11 +78,6 @@ export async function deviceKit(options: Partial<Options> = {}, limits: Paramete
     openOn: undefined as typeof openOn | undefined,
     asked: [] as Request[],
     fate: (_: Request): Fate => undefined,
-    /** Below level 5, nodes send no names, and the library uses src/client/offline/legacy/. */
-    setLevel(featureLevel: number): void {
-      node.replica.owners.featureLevel = featureLevel;
-      node.plane.seenAs = (state) => ({ ...state, featureLevel });
-    },
     batches: () => kit.asked.filter(({ body }) => body),
     async open(whose: Partial<OfflineOptions> = {}, device?: MemoryDevice): Promise<Copy> {
       const tab = (device ?? kit.device).tab();
@@ -126,18 +120,10 @@ export async function deviceKit(options: Partial<Options> = {}, limits: Paramete
     queued: (device?: MemoryDevice): Edit[] =>
       [...(device ?? kit.device).queue.values()].filter(({ isConfirmed }) => !isConfirmed),
   };
-  kit.setLevel(levelWith("namedEdits"));
   return kit;
 }
 
 export type Kit = Awaited<ReturnType<typeof deviceKit>>;
-
-/** The same in a cluster of this feature level. */
-export async function kitAtLevel(level: number, options?: Partial<Options>): Promise<Kit> {
-  const kit = await deviceKit(options);
-  kit.setLevel(level);
-  return kit;
-}
 
 /** Another cluster for the kit's device, as if restored from a backup that has no records. */
 export async function restoredEmpty({ device }: Kit): Promise<Kit> {
