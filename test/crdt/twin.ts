@@ -35,7 +35,6 @@ import type { SlotOp } from "../../crdt/types.ts";
 import type { Op } from "../../crdt/write.ts";
 import { assert, assertNever } from "../../src/kernel/assert.ts";
 import { fromHex, fromUtf8, toHex } from "../../src/kernel/bytes.ts";
-import { hasFeature } from "../../src/kernel/features.ts";
 import { type ActorId, nodeOfActor, startOfActor } from "../../src/kernel/ids.ts";
 
 interface Fact {
@@ -280,7 +279,7 @@ export class NaiveTwin implements Twin {
       new Set([...cancelled, ...resets.filter((fact) => chain.includes(fact))]);
     const before = increments.filter(({ author, run }) => author === request.actor && run === request.actor).at(-1);
     if (before) removed.add(before);
-    if (hasFeature(request, "pastSums") && increments.some((fact) => isEarlier(fact.author, request.actor)))
+    if (increments.some((fact) => isEarlier(fact.author, request.actor)))
       for (const fact of increments) {
         const isOwnPast = fact.author === request.actor && fact.run !== request.actor;
         if (!isOwnPast && !isEarlier(fact.author, request.actor)) continue;

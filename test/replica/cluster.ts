@@ -100,8 +100,6 @@ export class ReplicaCluster {
   readonly #more: Partial<Config["replication"]>;
   readonly failures: string[] = [];
   tuning: Tuning = {};
-  /** What the cluster has agreed on; null: nothing yet. */
-  featureLevel: number | null = null;
   /** The region of all nodes; null: each has its own. */
   region: string | null = null;
   /** What a node gets for its Env, if not the simulated one as it is. */
@@ -119,7 +117,6 @@ export class ReplicaCluster {
     const env = this.envOf(node.env, name);
     const store = await env.disk.openStore(config.node.dataDir);
     const owners = new ReplicaSet(config.node.id, config.cluster.owners);
-    owners.agree(this.featureLevel);
     const replica = await Replica.open({
       config,
       owners,

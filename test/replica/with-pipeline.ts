@@ -44,7 +44,7 @@ export async function withPipeline(
     if (image) disk.restore("/data", image);
     const config = configOf("eu", new Map([["eu", "10.1.0.1"]]));
     const owners = new ReplicaSet(config.node.id, config.cluster.owners);
-    const store = new DeltaRowStore(await env.disk.openStore("/data"), owners);
+    const store = new DeltaRowStore(await env.disk.openStore("/data"));
     const saved = await store.load();
     const partitions = await loadPartitions(store, saved, LAYOUT);
     const failures: string[] = [];
