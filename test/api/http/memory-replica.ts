@@ -187,13 +187,7 @@ export class MemoryReplica implements ReplicaApi {
     const stored = this.#at(request);
     request.guard?.(stored.row);
     const partition = this.#partition(stored.partition);
-    const plan = planWrite(
-      stored.row,
-      request.ops,
-      seenDots(stored.row, request.seen),
-      this.#actor,
-      this.owners.featureLevel,
-    );
+    const plan = planWrite(stored.row, request.ops, seenDots(stored.row, request.seen), this.#actor);
     const { removes } = plan;
     const isMerged = this.policies.of(request.bucket, request.key).name === "json-merge";
     const adds = isMerged ? withTraces(stored.row, plan) : plan.adds;

@@ -1,5 +1,4 @@
 import { loadListener } from "../../../src/api/redis/redis.ts";
-import { hasFeature } from "../../../src/kernel/features.ts";
 import type { Stream } from "../../../src/runtime/env/env.ts";
 import type { SimCluster, SimClusterOptions } from "../../sim/cluster.ts";
 import { type Settings, withPorts } from "../gateway/ports.ts";
@@ -16,11 +15,7 @@ export function withRedis(
   settings: Settings = {},
   { seed = 1, ...options }: Partial<SimClusterOptions> = {},
 ): Promise<void> {
-  const atLastLevel = async (c: SimCluster): Promise<void> => {
-    await c.until(() => c.names.every((name) => hasFeature(c.replica(name).owners, "valueIds")), 60_000, "level 5");
-    await run(c);
-  };
-  return withPorts(seed, { "redis.bind": `HOST:${PORT}`, ...settings }, atLastLevel, options);
+  return withPorts(seed, { "redis.bind": `HOST:${PORT}`, ...settings }, run, options);
 }
 
 let clients = 0;
