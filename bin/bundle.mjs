@@ -24,7 +24,6 @@ const EXPORTS = {
 /** The same for what browsers import, too: one file each, in which Node's modules are an error. */
 const BROWSER_EXPORTS = {
   app: "src/client/app/index.ts",
-  crdt: "crdt/index.ts",
   client: "src/client/index.ts",
   "client/offline": "src/client/offline/index.ts",
   "client/offline/react": "src/client/offline/react.ts",

@@ -45,7 +45,6 @@ test.each([
     const c = new SimCluster({ seed: 1, nodes: specs });
     return c.kernel.run(async () => {
       await founded(c);
-      await c.until(() => c.names.every((node) => c.replica(node).summaries.areInUse), 120_000, "level 5");
       if (shards > 0) await setHome(c, "eu", { buckets: ["b"], regions: { eu: nodes }, shards });
       const items = Array.from({ length: 300 }, (_, k) => ({ action: "put", bucket: "b", key: `k${k}`, value: 1 }));
       for (const node of c.names) expect((await sendJson(c, node, "POST", "/v1/batch", { items })).status).toBe(200);

@@ -188,7 +188,6 @@ describe("the package", () => {
   it("has types for all that it exports", () => {
     const program = [
       'import { type Counter, connect } from "starlingdb/client";',
-      'import { counter } from "starlingdb/crdt";',
       'import { joinPool, type PoolOptions } from "starlingdb/gossip";',
       'import { PROFILES, Swim } from "starlingdb/gossip/machine";',
       'const options: PoolOptions = { name: "a", profile: PROFILES.lan };',
@@ -197,13 +196,13 @@ describe("the package", () => {
       'const shop = connect({ nodes: [] }).bucket<{ sold: Counter }>("shop");',
       "// @ts-expect-error: a counter is edited, not set",
       'void shop.at("sold").set;',
-      "console.log([typeof shop, typeof counter, typeof joinPool, typeof Swim, typeof options, typeof wrong].join());",
+      "console.log([typeof shop, typeof joinPool, typeof Swim, typeof options, typeof wrong].join());",
     ];
     writeFileSync(join(app, "program.mts"), program.join("\n"));
     const types = ["--types", "node", "--typeRoots", join(ROOT, "node_modules/@types")];
     const rules = ["--strict", "--module", "nodenext", "--target", "es2023"];
     run(app, process.execPath, join(ROOT, "node_modules/typescript/bin/tsc"), ...rules, ...types, "program.mts");
-    expect(run(app, process.execPath, "program.mjs")).toBe("object,object,function,function,object,object\n");
+    expect(run(app, process.execPath, "program.mjs")).toBe("object,function,function,object,object\n");
   });
 
   it("has the entries for devices and servers, with their types, and with the errors of the client", () => {

@@ -1,3 +1,4 @@
+import { BASE_LEVEL, LEVEL_KNOWN } from "../../src/kernel/features.ts";
 import { execFileSync, spawn } from "node:child_process";
 import { createHash } from "node:crypto";
 import { once } from "node:events";
@@ -184,18 +185,33 @@ describe.each(RELEASES)("release %s", (release) => {
       await dev?.ended;
     });
 
-    itWith(
-      ["expected.ndjson", "conflicts.json", "policies.json"],
-      "has all records, conflicts and policies",
-      async () => {
-        const { policies } = jsonOf<{ policies: object[] }>("policies.json");
-        for (const url of dev.urls) {
-          expect(recordsOf(await bodyOf(`${url}/v1/export`))).toMatchObject(recordsOf(textOf("expected.ndjson")));
-          expect(JSON.parse(await bodyOf(`${url}/v1/conflicts`))).toMatchObject(jsonOf<object>("conflicts.json"));
-          expect(JSON.parse(await bodyOf(`${url}/v1/policies`))).toMatchObject({ policies });
-        }
-      },
-    );
+    async function expectAllData(): Promise<void> {
+      const { policies } = jsonOf<{ policies: object[] }>("policies.json");
+      for (const url of dev.urls) {
+        expect(recordsOf(await bodyOf(`${url}/v1/export`))).toMatchObject(recordsOf(textOf("expected.ndjson")));
+        expect(JSON.parse(await bodyOf(`${url}/v1/conflicts`))).toMatchObject(jsonOf<object>("conflicts.json"));
+        expect(JSON.parse(await bodyOf(`${url}/v1/policies`))).toMatchObject({ policies });
+      }
+    }
+
+    async function levels(): Promise<number[]> {
+      const bodies = await Promise.all(dev.urls.map((url) => bodyOf(`${url}/cluster/upgrade`)));
+      return bodies.map((body) => (JSON.parse(body) as { featureLevel: number }).featureLevel);
+    }
+
+    const DATA = ["expected.ndjson", "conflicts.json", "policies.json"];
+    itWith(DATA, "opens at the base level, with all records, conflicts and policies", async () => {
+      expect(await levels()).toEqual(dev.urls.map(() => BASE_LEVEL));
+      await expectAllData();
+    });
+
+    itWith(DATA, "has the same data after `finalize`", async () => {
+      const finalize = async (): Promise<boolean> =>
+        (await fetch(`${first}/cluster/upgrade/finalize`, json("POST", { level: LEVEL_KNOWN }))).ok;
+      await until("all members support the newest level", finalize, ANSWER_MS);
+      await expect.poll(levels).toEqual(dev.urls.map(() => LEVEL_KNOWN));
+      await expectAllData();
+    });
 
     itWith(["openapi.json"], "has its routes with their parameters and statuses", async () => {
       routesToday ??= new Set(promisesOf(JSON.parse(await bodyOf(`${first}/openapi.json`)) as Api));

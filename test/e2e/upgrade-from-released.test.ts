@@ -1,33 +1,25 @@
 import { execFile } from "node:child_process";
-import { afterAll, describe, expect, test } from "vitest";
+import { afterAll, expect, test } from "vitest";
 import { LEVEL_KNOWN } from "../../src/kernel/features.ts";
-import { IS_FULL_RUN } from "../seed.ts";
 import { ANSWER_MS, json, MAIN, until } from "./cluster.ts";
 import { type Ended, starlingWith } from "./command.ts";
-import { earlierRelease, whyNotBuildable } from "./earlier-release.ts";
+import { earlierClient, earlierRelease, whyNotBuildable } from "./earlier-release.ts";
 import { Installer } from "./installer.ts";
 import { expectEqual } from "./ledger-judge.ts";
 import { LifeCluster, type LifeNode, setPolicy } from "./life.ts";
 import { expectBoundedReads, untilRelayed } from "./relays.ts";
 import { NEWEST_RELEASE } from "./released/releases.ts";
-import { UpgradeLoad } from "./upgrade-load.ts";
+import { DeviceLoad, UpgradeLoad } from "./upgrade-load.ts";
 
-// Secured nodes of an earlier release in three regions, three of which vote, are upgraded by one command while clients write.
+// Secured nodes of the newest release in three regions, three of which vote, are upgraded by one command, go back, and are upgraded again.
+// Meanwhile that release's two client libraries write: the online one at all members, and the offline one to a home, through a follower.
 
 /** The smallest cluster that uses relays. */
 const RELAYS_FROM = 6;
 /** Four nodes are the least that have a former voter. E2E_UPGRADE_NODES=9 is the full size. */
-const RELEASES = [
-  { commit: "3cde86f", level: 2, size: Number(process.env.E2E_UPGRADE_NODES ?? 4) },
-  { commit: "09f2954", level: 3, size: Number(process.env.E2E_UPGRADE_NODES ?? RELAYS_FROM) },
-  { commit: "f0dddec", level: 4, size: Number(process.env.E2E_UPGRADE_NODES ?? 4) },
-  { commit: "ac4463c", level: 5, size: Number(process.env.E2E_UPGRADE_NODES ?? 4) },
-  { commit: "082b49f", level: 6, size: Number(process.env.E2E_UPGRADE_NODES ?? 4) },
-];
-/** The gate upgrades only from the newest release. */
-const TRIED = RELEASES.filter(({ commit }) => IS_FULL_RUN || commit === NEWEST_RELEASE);
+const SIZE = Number(process.env.E2E_UPGRADE_NODES ?? RELAYS_FROM);
 const REGIONS = ["eu", "us", "ap"];
-const TEST_MS = Math.max(...RELEASES.map(({ size }) => size)) * 100_000;
+const TEST_MS = SIZE * 200_000;
 
 /** With the usual pace of gossip: the quick one of other tests would keep a small machine busy with six nodes. */
 class SecuredCluster extends LifeCluster {
@@ -90,9 +82,9 @@ function starlingProcess(env: Readonly<Record<string, string>>, args: readonly s
   });
 }
 
-async function isHomeMade({ url }: LifeNode): Promise<boolean> {
-  const home = { regions: { eu: 1 }, buckets: ["solo-"], shards: 1 };
-  const response = await fetch(`${url}/cluster/homes/solo?timeoutMs=20000`, json("PUT", home));
+async function isHomeMade({ url }: LifeNode, name: string, regions: Record<string, number>): Promise<boolean> {
+  const home = { regions, buckets: [`${name}-`], shards: 1 };
+  const response = await fetch(`${url}/cluster/homes/${name}?timeoutMs=20000`, json("PUT", home));
   await response.body?.cancel();
   return response.ok;
 }
@@ -107,61 +99,73 @@ async function isHealthy({ url }: LifeNode): Promise<boolean> {
   return state === "healthy";
 }
 
-test("an upgrade from the newest release is tried", () => {
-  expect(TRIED.map(({ commit }) => commit)).toContain(NEWEST_RELEASE);
+async function addFollower(cluster: LifeCluster, member: LifeNode): Promise<LifeNode> {
+  const follower = await cluster.add("edge1");
+  const token = await cluster.token(member);
+  await cluster.printed(null, "join", member.url, "--follower", "--token", token, ...follower.flags);
+  await cluster.start(follower.id);
+  await until("the follower is ready", () => cluster.isReady(follower), 30_000);
+  return follower;
+}
+
+const cluster = new SecuredCluster();
+const installer = new Installer(cluster);
+const loads: { stop(): Promise<unknown> }[] = [];
+afterAll(async () => {
+  await Promise.allSettled(loads.map((load) => load.stop()));
+  installer.close();
+  await cluster.stopAll();
 });
 
-describe.each(TRIED)("a cluster of $commit", ({ commit, level, size }) => {
-  const cluster = new SecuredCluster();
-  const installer = new Installer(cluster);
-  let load: UpgradeLoad | undefined;
-  afterAll(async () => {
-    await load?.stop();
-    installer.close();
-    await cluster.stopAll();
-  });
+test("a cluster is upgraded under load, goes back, loses no write, and can be finalized", { timeout: TEST_MS }, async ({ skip }) => {
+  const why = whyNotBuildable(NEWEST_RELEASE);
+  if (why !== null) skip(`no upgrade from ${NEWEST_RELEASE} is tried: ${why}`);
+  const released = await earlierRelease(NEWEST_RELEASE);
+  cluster.main = released;
+  const former = await growWithFormerVoter(cluster, SIZE);
+  const members = cluster.living;
+  const asked = cluster.nodes.get("us2") ?? cluster.node("us1");
+  const follower = await addFollower(cluster, asked);
+  const token = await tokenOf(cluster, asked);
+  const env = { STARLING_NODE: asked.url, STARLING_TOKEN: token, STARLING_CA: cluster.authority };
+  await until("a home with one copy is made", () => isHomeMade(asked, "solo", { eu: 1 }), 30_000);
+  await until("a home in all regions is made", () => isHomeMade(asked, "wide", { eu: 1, us: 1, ap: 1 }), 30_000);
 
-  test("is upgraded under load, loses no write, and can be finalized", { timeout: TEST_MS }, async ({ skip }) => {
-    const why = whyNotBuildable(commit);
-    if (why !== null) skip(`no upgrade from ${commit} is tried: ${why}`);
-    cluster.main = await earlierRelease(commit);
-    const former = await growWithFormerVoter(cluster, size);
-    const asked = cluster.nodes.get("us2") ?? cluster.node("us1");
-    const token = await tokenOf(cluster, asked);
-    const env = { STARLING_NODE: asked.url, STARLING_TOKEN: token, STARLING_CA: cluster.authority };
-    const starling = (...args: string[]): Promise<Ended> => starlingWith(env, args, ANSWER_MS);
-    if (level < 3)
-      expect((await starling("home", "set", "eu", "--regions", "eu=1")).stderr).toContain("needs the upgrade");
-    else await until("a home with one copy is made", () => isHomeMade(asked), 30_000);
-
-    load = new UpgradeLoad(
-      cluster.living.map(({ url }) => url),
-      token,
-    );
-    await load.rounds(3);
+  const { connect } = await import(earlierClient(NEWEST_RELEASE, "index.ts"));
+  const load = new UpgradeLoad(
+    members.map(({ url }) => url),
+    token,
+    connect,
+  );
+  const device = await DeviceLoad.open(NEWEST_RELEASE, cluster.dir, { nodes: [follower.url], token }, "wide-till");
+  loads.push(load, device);
+  await load.rounds(3);
+  for (const main of [MAIN, released, MAIN]) {
+    installer.main = main;
     const run = await starlingProcess(env, ["upgrade", "run", "--with", await installer.command(), "--pause", "200ms"]);
-    expect(run, run.stderr).toMatchObject({ code: 0, stdout: expect.stringContaining(`${size} nodes are upgraded`) });
-    if (level >= 3) expect(run.stderr).toMatch(/eu\d is the only holder of solo\.\d/);
-    const mayRise = level < LEVEL_KNOWN;
-    expect(run.stdout).toContain(mayRise ? "`starling upgrade finalize` raises the cluster" : "nothing to finalize");
-    expect(await starling("upgrade", "finalize", "--cluster", "birds")).toMatchObject(
-      mayRise
-        ? { code: 0, stdout: expect.stringContaining(`feature level ${LEVEL_KNOWN}`) }
-        : { code: 4, stderr: expect.stringContaining(`the feature level is ${level} already`) },
-    );
-    const nodes = cluster.living.map(({ id, url }) => ({ name: id, url }));
-    for (const node of cluster.living) await until(`${node.id} knows the level`, () => isFinalized(node), 30_000);
-    if (size >= RELAYS_FROM) await untilRelayed(nodes);
-    await Promise.all([expectBoundedReads(nodes), load.rounds(3)]);
-    await load.stop();
-    console.log(
-      `upgrade of ${size} nodes from ${commit}: ${load.confirmed} writes confirmed, ${load.failed.length} failed`,
-    );
-    expect(load.failed).toEqual([]);
-
-    expect(cluster.living.map(({ process }) => process?.spawnargs[1])).toEqual(new Array(size).fill(MAIN));
-    expect(await cluster.memberOf(asked, former.id)).toMatchObject({ role: "none", state: "active" });
-    for (const node of cluster.living) await until(`${node.id} is healthy`, () => isHealthy(node), 30_000);
-    await expectEqual(nodes, load.ledger, [run.stderr]);
+    expect(run, run.stderr).toMatchObject({ code: 0, stderr: expect.stringMatching(/eu\d is the only holder of solo\.\d/) });
+    expect(run.stdout).toContain(main === MAIN ? "`starling upgrade finalize` raises the cluster" : "nothing to finalize");
+    await cluster.kill(follower.id, "SIGTERM");
+    await cluster.start(follower.id);
+    expect(cluster.living.map(({ process }) => process?.spawnargs[1])).toEqual(new Array(SIZE + 1).fill(main));
+    await Promise.all([load.rounds(2), device.synced()]);
+  }
+  expect(await starlingWith(env, ["upgrade", "finalize", "--cluster", "birds"], ANSWER_MS)).toMatchObject({
+    code: 0,
+    stdout: expect.stringContaining(`feature level ${LEVEL_KNOWN}`),
   });
+  const nodes = members.map(({ id, url }) => ({ name: id, url }));
+  for (const node of members) await until(`${node.id} knows the level`, () => isFinalized(node), 30_000);
+  if (SIZE >= RELAYS_FROM) await untilRelayed(nodes);
+  await Promise.all([expectBoundedReads(nodes), load.rounds(3)]);
+  await load.stop();
+  const refused = await device.stop();
+  console.log(`upgrade of ${SIZE} nodes: ${load.confirmed} writes and ${device.edits} offline edits confirmed`);
+  expect([load.failed, refused]).toEqual([[], []]);
+
+  expect(await cluster.memberOf(asked, former.id)).toMatchObject({ role: "none", state: "active" });
+  for (const node of members) await until(`${node.id} is healthy`, () => isHealthy(node), 30_000);
+  await expectEqual(nodes, load.ledger, []);
+  for (const { url } of cluster.living)
+    await expect.poll(async () => (await fetch(`${url}/v1/kv/wide-till/sold`)).json()).toBe(device.edits);
 });

@@ -1,5 +1,9 @@
-import { type Counter, connect, type Register, StarlingError } from "../../src/client/index.ts";
+import { join } from "node:path";
+import sqlite3 from "sqlite3";
+import type { Counter, connect, Options, Register, StarlingError } from "../../src/client/index.ts";
+import type { Offline } from "../../src/client/offline/types.ts";
 import { ANSWER_MS, until } from "./cluster.ts";
+import { earlierClient } from "./earlier-release.ts";
 import { pause } from "./faults.ts";
 import { BUCKET, Ledger } from "./ledger.ts";
 
@@ -18,17 +22,20 @@ export class UpgradeLoad {
   readonly failed: string[] = [];
   /** Writes that were acknowledged. */
   confirmed = 0;
+  readonly #connect: typeof connect;
   readonly #rounds: number[];
   readonly #running: Promise<void>[];
   #isStopping = false;
 
-  constructor(urls: readonly string[], token: string) {
+  /** @param connectTo `connect` of the release whose library the applications use */
+  constructor(urls: readonly string[], token: string, connectTo: typeof connect) {
+    this.#connect = connectTo;
     this.#rounds = urls.map(() => 0);
     this.#running = urls.map((url, i) => this.#write(i, [url, ...urls.filter((other) => other !== url)], token));
   }
 
   async #write(client: number, nodes: readonly string[], token: string): Promise<void> {
-    const bucket = connect({ nodes, token, timeoutMs: ANSWER_MS }).bucket<Records>(BUCKET);
+    const bucket = this.#connect({ nodes, token, timeoutMs: ANSWER_MS }).bucket<Records>(BUCKET);
     for (let round = 0; !this.#isStopping; round++) {
       const key = `value/${client}-${round}` as const;
       try {
@@ -69,9 +76,59 @@ async function deleteOnceSeen(record: { delete(options: { onlyIf: "present" }): 
     record.delete({ onlyIf: "present" }).then(
       () => true,
       (error: unknown) => {
-        if (error instanceof StarlingError && error.status === 412) return false;
+        if ((error as StarlingError).status === 412) return false;
         throw error;
       },
     );
   await until("the record is deleted", isDeleted, 30_000);
+}
+
+/** A device that counts all the time with the offline library of an earlier release, whether or not its node runs. */
+export class DeviceLoad {
+  /** The increments that the device has stored. */
+  edits = 0;
+  readonly #device: Offline<{ sold: Counter }>;
+  readonly #close: () => Promise<void>;
+  readonly #running: Promise<void>;
+  #isStopping = false;
+  #stopped: Promise<readonly unknown[]> | undefined;
+
+  static async open(release: string, folder: string, options: Options, bucket: string): Promise<DeviceLoad> {
+    const [client, offline, sqlite] = await Promise.all(
+      ["index.ts", "offline/index.ts", "offline/sqlite/index.ts"].map((file) => import(earlierClient(release, file))),
+    );
+    const storage = await sqlite.openSqlite(new sqlite3.Database(join(folder, "device.db")));
+    const device = await offline.openOffline(client.connect(options).bucket(bucket), { person: "till", storage });
+    return new DeviceLoad(device, () => storage.close());
+  }
+
+  private constructor(device: Offline<{ sold: Counter }>, close: () => Promise<void>) {
+    this.#device = device;
+    this.#close = close;
+    this.#running = this.#count();
+  }
+
+  async #count(): Promise<void> {
+    for (; !this.#isStopping; await pause(PAUSE_MS)) {
+      await this.#device.at("sold").edit((sold) => sold.increment());
+      this.edits += 1;
+    }
+  }
+
+  async synced(): Promise<void> {
+    await this.#device.arrived();
+  }
+
+  /** Resolves with the edits that were refused, once all others have arrived. */
+  stop(): Promise<readonly unknown[]> {
+    this.#isStopping = true;
+    this.#stopped ??= this.#running.then(async () => {
+      await this.synced();
+      const { refused } = this.#device;
+      await this.#device.close();
+      await this.#close();
+      return refused;
+    });
+    return this.#stopped;
+  }
 }

@@ -1,7 +1,7 @@
 import { expect, it } from "vitest";
 import { codeOnly, readTree } from "./tree.ts";
 
-const TABLE = "src/kernel/features.ts";
+const TABLES = ["src/kernel/features.ts", "src/core/metadata/old-levels.ts"];
 
 const LEVEL = String.raw`(?:[fF]eatureLevel(?:\(\))?(?: \?\? \d\))?|LEVEL_KNOWN|knownToAll)`;
 const COMPARES = " (?:[<>]=?|[!=]==) ";
@@ -18,9 +18,9 @@ const BYPASSES = [
 
 const bypassesTable = (line: string): boolean => BYPASSES.some((pattern) => pattern.test(line));
 
-it("only the table of features compares a feature level with a number", () => {
+it("only the tables of features compare a feature level with a number", () => {
   const product = readTree().filter(
-    ({ path }) => /^(?:src|crdt|gossip)\/.*\.tsx?$/.test(path) && !path.endsWith(".test-kit.ts") && path !== TABLE,
+    ({ path }) => /^(?:src|crdt|gossip)\/.*\.tsx?$/.test(path) && !path.endsWith(".test-kit.ts") && !TABLES.includes(path),
   );
   const found = product.flatMap(({ path, text }) =>
     codeOnly(text)
@@ -29,6 +29,12 @@ it("only the table of features compares a feature level with a number", () => {
   );
   expect(product.length).toBeGreaterThan(1_000);
   expect(found).toEqual([]);
+});
+
+it("only the control plane's state machine has rules of the levels below the base level", () => {
+  const users = readTree().filter(({ path, text }) => /^(?:src|crdt|gossip)\//.test(path) && /\bhadRule\(/.test(text));
+  expect(users.length).toBeGreaterThan(0);
+  expect(users.map(({ path }) => path).filter((path) => !path.startsWith("src/core/metadata/"))).toEqual([]);
 });
 
 it.each([

@@ -1,3 +1,4 @@
+import { BASE_LEVEL, isBelowBaseLevel } from "../../kernel/features.ts";
 import type { ResponseOf } from "../../api/http/response-types.ts";
 import type { NodeClient } from "../framework/http-client.ts";
 import type { NodeView } from "../framework/node-discovery.ts";
@@ -39,15 +40,13 @@ function obstacleOf({ state, memberState, addresses }: NodeView): string | null 
   return addresses.client === null ? "has not reported its client address yet" : null;
 }
 
-/** Returns an obstacle for each member whose configured region differs from its committed region. Earlier releases allow that, but after
- *  the upgrade the member would refuse to start.
- *  @param seen the nodes from `GET /cluster/nodes`, in which earlier releases report the configured region */
+/** Returns an obstacle for each member whose configured region differs from its committed region, because that member would refuse to
+ *  start again. */
 export function misplacedOf(
   committed: readonly Pick<UpgradeResponse["nodes"][number], "id" | "region" | "configuredRegion">[],
-  seen: readonly Pick<NodeView, "id" | "region">[],
 ): string[] {
   return committed.flatMap(({ id, region, configuredRegion }) => {
-    const configured = configuredRegion ?? seen.find((node) => node.id === id)?.region ?? region;
+    const configured = configuredRegion ?? region;
     if (configured === region) return [];
     return [
       `${id} has node.region = "${configured}", but the cluster has it in ${region}, so it would refuse to start: set "${region}" and ` +
@@ -92,6 +91,16 @@ type Levels = Pick<UpgradeResponse, "featureLevel" | "knownToAll" | "obstacles">
 
 export function levelsAt(client: NodeClient): Promise<UpgradeResponse> {
   return client.get("/cluster/upgrade");
+}
+
+/** Why this cluster can't be upgraded one node at a time; null if it can. */
+export function whyNotRolling(levels: Levels): string | null {
+  if (!isBelowBaseLevel(levels)) return null;
+  const remedy =
+    isBelowBaseLevel({ featureLevel: levels.knownToAll })
+      ? "stop all nodes, and start the new release on each (docs/operate/upgrade.md)"
+      : "run `starling upgrade finalize` first";
+  return `the cluster is at feature level ${levels.featureLevel}, and a rolling upgrade needs level ${BASE_LEVEL}: ${remedy}`;
 }
 
 export function mayFinalize({ featureLevel, knownToAll }: Levels): boolean {

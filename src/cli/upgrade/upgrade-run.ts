@@ -10,19 +10,7 @@ import { type NodeView, nodeViews, roleText } from "../framework/node-discovery.
 import { formatSpan } from "../output/format.ts";
 import { orPartial } from "../output/unfinished.ts";
 import { writeHeaders } from "../records/write-options.ts";
-import {
-  levelsAt,
-  levelsText,
-  mayFinalize,
-  misplacedOf,
-  type Outage,
-  outagesOf,
-  outageText,
-  type Plan,
-  planOf,
-  type ShardHolders,
-  type UpgradeResponse,
-} from "./upgrade-plan.ts";
+import { levelsAt, levelsText, mayFinalize, misplacedOf, type Outage, outagesOf, outageText, type Plan, planOf, type ShardHolders, type UpgradeResponse, whyNotRolling } from "./upgrade-plan.ts";
 
 interface RunOptions {
   readonly with: string;
@@ -61,9 +49,12 @@ export function runCommand(): Command {
     .option("--timeout <duration>", "how long to wait for each node", "10m")
     .action(async (options: RunOptions, self: Command) => {
       const context = contextOf(self);
+      const levels = await levelsAt(context.client);
+      const tooOld = whyNotRolling(levels);
+      if (tooOld !== null) throw new CliError(EXIT.failed, ["the upgrade can't begin:", tooOld]);
       const plan = planOf(await nodeViews(context.client), options.to);
       const incomplete = plan.obstacles.length > 0 ? [] : await findIncomplete(context, plan);
-      const misplaced = misplacedOf((await levelsAt(context.client)).nodes, plan.steps);
+      const misplaced = misplacedOf(levels.nodes);
       const checkedPlan = { ...plan, obstacles: [...plan.obstacles, ...misplaced, ...incomplete] };
       const outages = outagesOf(plan.steps, await shardsAt(context.client));
       if (options.dryRun) showPlan(context, checkedPlan, outages);
@@ -93,15 +84,9 @@ async function findIncomplete({ client, out }: Context, { steps, done }: Plan): 
   return (await Promise.all(checks)).flat();
 }
 
-/** Returns an empty list if the node runs a release without homes. */
 async function shardsAt(client: NodeClient): Promise<ShardHolders[]> {
-  try {
-    const { homes } = await client.get("/cluster/homes");
-    return homes.flatMap(({ holders }) => holders);
-  } catch (error) {
-    if (error instanceof CliError && error.exitCode === EXIT.notFound) return [];
-    throw error;
-  }
+  const { homes } = await client.get("/cluster/homes");
+  return homes.flatMap(({ holders }) => holders);
 }
 
 function showPlan({ out }: Context, { steps, done, obstacles }: Plan, outages: readonly Outage[]): void {

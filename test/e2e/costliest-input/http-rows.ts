@@ -312,7 +312,7 @@ const QUERIES: Record<string, Input> = {
 function manyEntries(bytes: number): Uint8Array {
   const actor = parseActorId("old@1.00000000");
   const slot = { op: "add", elements: Array.from({ length: 60_000 }, (_, n) => encodeElement(n)) } as const;
-  const { adds, removes } = planWrite(openRow(EMPTY_ROW), [{ path: [], slot }], "blind", actor, 5);
+  const { adds, removes } = planWrite(openRow(EMPTY_ROW), [{ path: [], slot }], "blind", actor);
   const stamp = { hlc: { ms: 1, counter: 0 }, author: "", suspect: false };
   const body = encodeEntry({ actor, first: 1, bucket: "b", key: "k", adds, removes, stamp });
   const count = Math.floor(bytes / (body.length + 16));
