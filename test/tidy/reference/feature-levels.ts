@@ -1,12 +1,12 @@
 import { readFileSync } from "node:fs";
-import { FEATURES, LEVEL_KNOWN } from "../../../src/kernel/features.ts";
+import { BASE_LEVEL, FEATURES, LEVEL_KNOWN } from "../../../src/kernel/features.ts";
 
 const TABLE = "src/kernel/features.ts";
 
 const INTRO = `# Feature levels
 
-This page lists what each feature level adds. A request for a feature of a higher level than the cluster's is refused with \`level-not-final\`.
-[Upgrades](../operate/upgrade.md#feature-levels) explains how to raise the level.
+Every cluster that serves data has at least feature level ${BASE_LEVEL}. This page lists what each higher level adds. A request that needs a higher level
+than the cluster's is refused with \`level-not-final\`. [Upgrades](../operate/upgrade.md#feature-levels) explains how to raise the level.
 
 \`npm run reference\` generates this page from \`${TABLE}\`.
 `;
@@ -18,14 +18,13 @@ function descriptionOf(feature: string, source: string): string {
   return comment
     .replaceAll(/\n +\* +/g, " ")
     .replaceAll("](docs/", "](../")
-    .replaceAll("](CHANGELOG.md", "](../../CHANGELOG.md")
     .trim();
 }
 
 export function featureLevelsPage(): string {
   const source = readFileSync(TABLE, "utf8");
   let page = INTRO;
-  for (let level = 1; level <= LEVEL_KNOWN; level++) {
+  for (let level = BASE_LEVEL + 1; level <= LEVEL_KNOWN; level++) {
     page += `\n## Level ${level}\n\n`;
     for (const [feature, itsLevel] of Object.entries(FEATURES))
       if (itsLevel === level) page += `- ${descriptionOf(feature, source)}\n`;

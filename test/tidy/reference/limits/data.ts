@@ -33,7 +33,6 @@ import * as requestLimits from "../../../../src/db/request-limits.ts";
 import * as tokensTokens from "../../../../src/db/tokens/tokens.ts";
 import * as valuesJson from "../../../../src/db/values/json.ts";
 import * as ttl from "../../../../src/db/values/ttl.ts";
-import * as features from "../../../../src/kernel/features.ts";
 import * as memorySizes from "../../../../src/kernel/memory-sizes.ts";
 import * as hold from "../../../../src/replica/escrow/hold.ts";
 import * as shareDemand from "../../../../src/replica/escrow/share-demand.ts";
@@ -260,11 +259,7 @@ No such limit applies to a single record, or to the records that a replica loads
       ],
       ["shards in a cluster", count(homes.SHARDS_MAX)],
       ["shards on one node", count(homes.SHARDS_OF_NODE_MAX)],
-      [
-        "shards that a cluster ever creates",
-        `${count(homes.SHARD_NUMBER_MAX)}; below feature level ${count(features.FEATURES.longShardNumbers)}, ${count(homes.SHORT_SHARD_NUMBER_MAX)}`,
-        "409 `table-full`",
-      ],
+      ["shards that a cluster ever creates", count(homes.SHARD_NUMBER_MAX), "409 `table-full`"],
       ["log of one shard", "an equal part of half the node's limit", "`replication.log_max_bytes`"],
       ["change feed readers at one node", count(readers.READERS_MAX)],
       [

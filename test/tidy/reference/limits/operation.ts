@@ -253,12 +253,6 @@ first backup reads all manifests and lists of chunks since the last full backup.
         `${seconds(parseDurationMs(upgradeRun.DEFAULT_PAUSE))} by default`,
         "`--pause`",
       ],
-      ["restarts while an owner is down, below feature level 5", "about 20 to 60", "session tokens get too long"],
-      [
-        "runs of all nodes together, below feature level 5",
-        "about 8,500",
-        "[moves of buckets and shards fail](../operate/upgrade.md)",
-      ],
     ],
   },
   {
