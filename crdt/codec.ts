@@ -18,7 +18,7 @@ import { closeRow, largeCells, putCell } from "./row.ts";
 // cells first use them. The cells are sorted by dot. So a row has exactly one encoding, and equal rows have equal
 // bytes.
 const VERSION = 1;
-/** The version of rows that end with a record of duplicates (duplicates.ts). Written from feature level 3 on. */
+/** The version of rows that end with a record of duplicates (duplicates.ts). */
 export const WITH_DUPLICATES = 2;
 
 export function encodeRow(row: Row): Uint8Array {

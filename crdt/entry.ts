@@ -31,15 +31,15 @@ export interface Entry {
   readonly stamp: Stamp;
   /** Identifies a request that its client may retry and that must be applied once. */
   readonly request?: IdempotencyKey;
-  /** What this entry has in common with the entries that other nodes wrote for the same request. From feature level 3
-   *  on. */
+  /** What this entry has in common with the entries that other nodes wrote for the same request. Absent in entries
+   *  that were written below feature level 3. */
   readonly alike?: Alike;
   /** The group of this entry: all its members are applied together. */
   readonly group?: Group;
   /** Set if this entry reverts a duplicate of a request: a dot of the duplicate that is kept. The entry waits for that
    *  dot, so no replica is missing both. */
   readonly after?: Dot;
-  /** The id of the client's request, as it appears in the response and in the node's logs. From feature level 2 on. */
+  /** The id of the client's request, as it appears in the response and in the node's logs. */
   readonly requestId?: string;
 }
 
@@ -53,8 +53,8 @@ export interface Alike {
   /** True if every node writes the same values for the request. A merge patch can write other values, because they
    *  depend on what its node has. */
   readonly hasSameValues: boolean;
-  /** Only without `hasSameValues`, and from feature level 6 on: a hash of the entry's values. Entries of one request
-   *  with equal digests are duplicates. */
+  /** Only without `hasSameValues`: a hash of the entry's values. Entries of one request with equal digests are
+   *  duplicates. Absent in entries that were written below feature level 6. */
   readonly digest?: Uint8Array;
   /** What the request added to each counter among the entry's adds, in their order. */
   readonly counted: readonly Sums[];

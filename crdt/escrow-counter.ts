@@ -494,7 +494,8 @@ export function clientsValueIn(cell: SeenCell, cells: readonly SeenCell[]): bigi
   return isOutranked ? value - cell.content.unopened.value : value;
 }
 
-/** A counter from before the feature `shareMerges` keeps the list that older nodes compute, until its first merge. */
+/** A counter that was created below feature level 5 keeps the list of its shares' versions until its first merge, so
+ *  that its revision stays the same. */
 function countsOf(shares: readonly Share[]): string {
   if (shares.some(({ id, merged }) => id !== undefined || merged))
     return String(shares.map(countsDigest).reduce(joinDigests));

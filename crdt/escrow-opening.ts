@@ -16,7 +16,7 @@ import type { ShareContent, Unopened } from "./escrow-share.ts";
 // A has reached a majority before B's counter arrived there, A opens, and all nodes show 100.
 //
 // Only if its creation asks for that (`sellAlone`), a counter may also be opened *alone*, so that a region that is cut
-// off can sell from it. Two open counters add up. Counters from before the feature `stockOpening` are open.
+// off can sell from it. Two open counters add up. Counters that were created below feature level 6 are open.
 //
 // Invariant: which counter is first is a function of the row. Unless a counter is opened alone, at most one is open.
 //

@@ -121,12 +121,12 @@ export function waitingFor(share: ShareContent, { down, up }: Rights): ShareCont
   return { ...share, waiting: [...waiting.slice(0, WAITING_MAX - 1), { since: null, version: 0, ...sum }] };
 }
 
-/** Does the share hold more than feature level 2 can read? */
+/** Does the share need the stored form with `waiting` and `heir`? */
 export function hasMore({ waiting, heir }: ShareContent): boolean {
   return waiting !== undefined || heir !== undefined;
 }
 
-/** Does the share hold more than feature level 4 can read? */
+/** Does the share need the stored form with the fields of merges? */
 export function hasMergeFields({ isClosed, settled, merged }: ShareContent): boolean {
   return isClosed !== undefined || settled !== undefined || merged !== undefined;
 }
@@ -137,7 +137,7 @@ const NEEDS_MAJORITY = 2;
 
 type OpeningFields = Pick<ShareContent, "unopened" | "wasOpened">;
 
-/** Does the share hold more than feature level 5 can read? */
+/** Does the share need the stored form with the fields of its opening? */
 export function hasOpeningFields({ unopened, wasOpened }: ShareContent): boolean {
   return unopened !== undefined || wasOpened !== undefined;
 }
@@ -217,7 +217,7 @@ function writeExtension(out: Writer, { waiting = [], heir }: ShareContent): void
   }
 }
 
-/** @param hasExtension true if fields follow that feature level 2 doesn't know. The content's tag says so. */
+/** @param hasExtension true if the fields of `hasMore` follow. The content's tag says so. */
 export function readShare(input: Reader, hasExtension: boolean): ShareContent {
   const seq = input.uint();
   const name = seq === 0 ? null : { actor: parseActorId(input.text()), seq };

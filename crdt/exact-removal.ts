@@ -29,8 +29,8 @@ import { EMPTY_TOMBSTONE, namesSomething, type TombstoneContent } from "./tombst
 import { type IdRange, idOfBytes, memberOf, type ValueId } from "./value-id.ts";
 import type { BackOp, Op, Seen } from "./write.ts";
 
-// Makes the removals of a write exact, with the feature `valueIds`. The ordinary plan of a write removes dots. This
-// file finds the dots of the values that a writer names by id, and adds the tombstones that tombstone.ts explains.
+// Makes the removals of a write exact. The ordinary plan of a write removes dots. This file finds the dots of the
+// values that a writer names by id, and adds the tombstones that tombstone.ts explains.
 
 /** What one operation removes or replaces, besides the dots that its writer saw. */
 export interface Naming {

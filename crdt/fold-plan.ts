@@ -64,7 +64,7 @@ function namesBefore(cells: readonly Cell[], fold: SumsName | undefined): Set<st
 }
 
 export interface FoldTerms {
-  /** The cutoff. `starlingdb/crdt` exports the field under this name. */
+  /** The cutoff. */
   readonly lineMs: number;
   /** A counter folds once so many of its sums lie before the cutoff. */
   readonly leastSums: number;

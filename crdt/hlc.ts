@@ -44,11 +44,11 @@ export interface Stamp {
   /** True if the clock of the writing node was off. Such a value loses under last-writer-wins against one whose clock
    *  was right. */
   readonly suspect: boolean;
-  /** The incarnations of the record to which the write belongs, in ascending order (incarnation.ts). From feature level
-   *  5 on. */
+  /** The incarnations of the record to which the write belongs, in ascending order (incarnation.ts). Absent in
+   *  stamps that were stored below feature level 5. */
   readonly incarnations?: readonly number[];
-  /** The lifetimes of the write's values, in ascending order, unless they follow from the rest (lifetime.ts). This field
-   *  and the next two need the feature `lifetimes`. */
+  /** The lifetimes of the write's values, in ascending order, unless they follow from the rest (lifetime.ts). Stamps
+   *  that were stored below feature level 6 have neither this field nor the next two. */
   readonly lifetimes?: readonly number[];
   /** The expiry that the writer gave or saw (wall ms): one for all lifetimes, or one for each of `lifetimes`. Absent if
    *  the values never expire. */

@@ -83,7 +83,7 @@ export function stampForAll(values: readonly Cell[], stamp: Stamp): Stamp {
   const cells = new Map(values.map((value) => [dotKey(value.dot), value]));
   const incarnations = incarnationsAfter({ ...EMPTY_ROW, cells }, () => 0);
   const inRecord = incarnations ? withIncarnations(stamp, incarnations) : stamp;
-  // Such a stamp may be written below the feature `lifetimes`, too.
+  // If no value stores a lifetime or an expiry, neither does the stamp that stands for them.
   if (values.every((value) => !value.stamp.lifetimes && !value.stamp.expiries)) return inRecord;
   return withLifetimes(inRecord, values, joinLifetimes(values.flatMap(storedLifetimesOf)), () => 0);
 }

@@ -191,7 +191,7 @@ export function mayCut(p: PartitionState, entry: Entry, othersAcks: readonly Ver
 }
 
 /** May a guest or a removed owner drop the partition? Only when each owner's vector covers the partition's own vector
- *  and all that its leaves hold. Nodes don't call this function, but `starlingdb/crdt` exports it. */
+ *  and all that its leaves hold. Only tests call this function. */
 export function mayDrop(p: PartitionState, ownersAcks: readonly VersionVector[]): boolean {
   const held = [p.vector, ...(p.ahead?.values() ?? [])];
   return ownersAcks.every((ack) => held.every((vector) => ack.reaches(vector)));
@@ -313,7 +313,7 @@ export function snapshotHeals(p: PartitionState, damagedAt: VersionVector, vecto
 /** Merges the responses of several owners. A dot is visible if it is live in one response and no other response knows
  *  that it was removed. If a response doesn't have the dot, that counts as a removal only if no holder of the dot has a
  *  vector that reaches the vector of that response. Otherwise the responding owner has lost the row.
- *  Nodes don't call this function, but `starlingdb/crdt` exports it. */
+ *  Only tests call this function. */
 export function joinAnswers(responses: readonly TravellingRow[]): Map<DotKey, Cell> {
   const visible = new Map(responses.flatMap(({ row }) => [...row.cells]));
   for (const [key, cell] of visible) {

@@ -32,7 +32,7 @@ export function isTombstone(cell: Cell): cell is TombstoneCell {
  *  of a counter with bounds have the id of that counter. Counts have no id: ranges name them (count-ranges.ts). */
 export function idOf({ dot, path, content }: Pick<Cell, "dot" | "path" | "content">): ValueId {
   if ("id" in content && content.id !== undefined) return content.id;
-  // Counters with bounds from before the feature `valueIds` have no id, so all their shares get the same one.
+  // Bounded counters that were created below feature level 5 have no id, so all their shares get the same one.
   if (content.kind === "share") return idOfText(JSON.stringify(path));
   return idOfDot((content.kind === "register" && content.origin?.dot) || dot);
 }
@@ -43,8 +43,7 @@ export interface Row {
   /** A DotMap in large rows. */
   readonly cells: ReadonlyMap<DotKey, Cell>;
   readonly stubs: ReadonlyMap<DotKey, Dot>;
-  /** The duplicates, present only if several nodes accepted the same request. `starlingdb/crdt` exports the field
-   *  under this name. */
+  /** The duplicates, present only if several nodes accepted the same request. */
   readonly copies?: Duplicates | undefined;
 }
 

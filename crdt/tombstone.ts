@@ -65,7 +65,7 @@ export interface TombstoneContent {
   /** Present if `ids` names one counter with bounds. */
   readonly stock?: RemovedStock;
   /** Present if this cell is a fold intent. It hides nothing, and announces this fold of the counter at its path
-   *  (fold.ts). `starlingdb/crdt` exports the field under this name. */
+   *  (fold.ts). */
   readonly seal?: SeenSums;
 }
 

@@ -23,7 +23,7 @@ export interface LifeWish {
    *  write's TTL. By default, that is so unless one of the two writes replaces the whole record. */
   readonly isOfSeenRecord?: ((value: Cell) => boolean) | undefined;
   /** True for a sum that has the writer's own increments besides unseen ones. A later expiry covers the sum, so that
-   *  they aren't lost. Only for legacy/dot-expiry-write.ts. */
+   *  they aren't lost. */
   readonly hasOwnCounts?: ((cell: Cell) => boolean) | undefined;
 }
 

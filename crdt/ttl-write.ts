@@ -203,7 +203,7 @@ function idleChanges(
   return idle.filter((change) => !waiting.includes(change));
 }
 
-/** The expiry cells of earlier feature levels go once no value needs them. */
+/** The expiry cells that were stored below feature level 6 go once no value needs them. */
 function planDotExpiries(
   { byDots, values }: Life,
   { shown, plan }: Draft,

@@ -37,22 +37,22 @@ import { isTtlChange, lastEndOf, lateEndOf, type TtlChange, ValueExpiries } from
 // Invariants: a TTL applies to concurrent operations as it does in either serial order (I16). Only a reader's clock
 // hides a value: this file reads no clock, and removes nothing (I15).
 //
-// lifetime.ts stores rule 1, value-expiries.ts applies rule 2, and ttl-write.ts plans rules 1 and 3. Earlier feature
-// levels stored expiry cells that cover dots (legacy/dot-expiry.ts). Such a cell counts as its values' stored expiry.
-// It may also be an extension of the TTL, so rule 2's second case doesn't shorten it.
+// lifetime.ts stores rule 1, value-expiries.ts applies rule 2, and ttl-write.ts plans rules 1 and 3. Feature levels
+// below 6 stored expiry cells that cover dots (old-formats/dot-expiry.ts). Such a cell counts as its values' stored
+// expiry. It may also be an extension of the TTL, so rule 2's second case doesn't shorten it.
 
 /** What is known of the expiry of a row's values. */
 export interface Life extends DotLife {
   readonly expiries: ValueExpiries;
   readonly changes: readonly TtlChange[];
-  /** What the expiry cells of earlier feature levels say; null if the row has none. */
+  /** What the expiry cells of feature levels below 6 say; null if the row has none. */
   readonly byDots: DotLife | null;
 }
 
 const isTimed = (cell: Cell): boolean => cell.stamp.expiries !== undefined || isTtlChange(cell);
 const hasTimed: Summarizer<Cell, boolean> = (cells) => cells.some(isTimed);
 
-/** True if the row has an expiry that needs the feature `lifetimes`. */
+/** True if the row has an expiry in the current form: in a stamp, or as a change of the TTL. */
 export function expiresByLifetime(row: Pick<Row, "cells">): boolean {
   const large = largeCells(row);
   if (large) return large.each(hasTimed).includes(true);

@@ -8,7 +8,7 @@ import { type AssignOp, register } from "./register.ts";
 import { type SetOp, set } from "./set.ts";
 import type { SlotType } from "./type-names.ts";
 
-// The CRDT types that a slot can hold, and the dispatch of operations to them. `starlingdb/crdt` exports all of this.
+// The CRDT types that a slot can hold, and the dispatch of operations to them.
 
 export { bounded, counter, document, flag, register, set };
 

@@ -36,7 +36,7 @@ export class ValueExpiries {
   /** The common expiry of the duplicates of a value, by their dots. */
   readonly #ofDuplicates = new Map<DotKey, number>();
 
-  /** @param byDots the expiry of a value that was stored without the feature `lifetimes` */
+  /** @param byDots the expiry of a value that was stored below feature level 6 */
   constructor(row: Row, changes: readonly TtlChange[], byDots?: (dot: Dot) => number) {
     this.#byDots = byDots;
     for (const change of changes)
@@ -70,7 +70,7 @@ export class ValueExpiries {
     return changes ? Math.max(...changes.map((change) => lateEndOf(change, writtenMs))) : NEVER;
   }
 
-  /** The expiry that a cell of an earlier feature level gives to this value. That cell is no older than the value, so a
+  /** The expiry that a cell from below feature level 6 gives to this value. That cell is no older than the value, so a
    *  change that had ended before the value was written doesn't shorten it. */
   endByDots(value: Cell): number | undefined {
     const endMs = value.stamp.expiries ? undefined : this.#byDots?.(value.dot);

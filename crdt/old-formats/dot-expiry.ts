@@ -9,7 +9,7 @@ import { NEVER, type Phases } from "../phases.ts";
 import type { Cell, DuplicatedValue, Row } from "../row.ts";
 import { filterRow, hasKind } from "../row.ts";
 
-// Reads the TTLs that were stored without the feature `lifetimes` (../ttl.ts has the current rules). This code is frozen,
+// Reads the TTLs that were stored below feature level 6 (../ttl.ts has the current rules). This code is frozen,
 // and must stay as long as such a TTL can run: up to ten years. Its callers first remove changes of the TTL from the row.
 //
 // Here, a record's expiry ("end" in identifiers) is a cell of its row like any other: one dot, which a later
@@ -22,8 +22,7 @@ import { filterRow, hasKind } from "../row.ts";
 // An expired record may be written again before its old values can be removed. The old values then stay, hidden by
 // their own expiry, and the write puts them in an expired set. An expiry doesn't apply to the values in the expired set
 // right after it. Nor does it extend old values because another expiry covers them together with new values: old and
-// new values each expire at their own time. An expired set is stored as an expiry with a path. Members that don't know
-// expired sets read it as a past expiry, and show the old values for as long as the new values.
+// new values each expire at their own time. An expired set is stored as an expiry with a path.
 
 export interface DotLife extends Phases {
   /** The latest expiry in ms of wall-clock time. Null: the record never expires, because a later write said so. */
@@ -31,7 +30,7 @@ export interface DotLife extends Phases {
   /** The values that outlast all expiries, because no writer of an expiry had seen them. */
   readonly lasting: Row;
   readonly ends: readonly End[];
-  /** The expired sets. `starlingdb/crdt` exports the field under this name. */
+  /** The expired sets. */
   readonly marks: readonly ExpiredSet[];
 }
 

@@ -108,7 +108,7 @@ export class RequestBudget {
   }
 }
 
-/** Released offline clients halve their batches after this error type. */
+/** Offline clients halve their batches after this error type. */
 function requestTooHeavy(mebibytes: number): InputError {
   return new InputError(
     "body-too-large",

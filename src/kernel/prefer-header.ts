@@ -1,7 +1,7 @@
 import { InputError } from "./assert.ts";
 
-/** The values of the `Prefer` header (RFC 7240) that nodes support. Earlier releases ignore an unknown preference, but refuse an unknown
- *  parameter. */
+/** The values of the `Prefer` header (RFC 7240) that nodes support. A node ignores an unknown preference, but
+ *  refuses an unknown parameter. */
 export type Preference = "return=minimal" | "default-level" | "session";
 
 /** True if a `Prefer` header states this preference. If it gives one name several values, the first counts. */

@@ -43,7 +43,7 @@ const checkSchema = z.object({
 });
 export type Check = z.infer<typeof checkSchema>;
 
-/** Earlier versions neither write nor read the optional fields. */
+/** Instances that earlier releases stored don't have the optional fields. */
 const instanceSchema = z.object({
   layout: z.literal(1),
   name: z.string(),
@@ -90,7 +90,7 @@ export function removeAfterMsOf({ removeAfterMs }: Check): number {
   return Math.max(REMOVE_AFTER_MS_MIN, removeAfterMs ?? Number.POSITIVE_INFINITY);
 }
 
-/** Maintenance is a check that is always critical, as with Consul. Earlier versions see it as an expired TTL check. */
+/** Maintenance is a check that is always critical, as with Consul. */
 export function maintenanceOf({ id }: Instance, notes: string): Check {
   return {
     id: MAINTENANCE + id,

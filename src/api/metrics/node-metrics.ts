@@ -128,7 +128,7 @@ export const NODE_METRICS: Metrics = {
     ({ vectors }) => vectors.runs,
   ),
   starling_vector_bytes: gauge(
-    "Size of the version vectors in their long form. Below feature level 5, moves fail at 16 MiB.",
+    "Size of the version vectors in their long form.",
     ({ vectors }) => vectors.bytes,
   ),
 

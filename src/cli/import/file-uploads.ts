@@ -81,7 +81,7 @@ async function upload(record: BytesRecord, { client, isDryRun, name }: UploadOpt
     const isProblem = response.headers.get("content-type")?.includes("json");
     return isProblem ? JSON.parse(text) : { type: "", title: `status ${response.status}`, status: response.status };
   };
-  // Listing the parts checks the feature level and the caller's rights.
+  // Listing the parts checks the caller's rights.
   if (isDryRun) return problemOf("GET", pathOf());
   const attach = (): Promise<Problem | null> =>
     problemOf("POST", keyPath("/v1/ops", bucket, key), {

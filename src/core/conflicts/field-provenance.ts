@@ -98,7 +98,8 @@ function traceOf(before: readonly Cell[], next: string | null): Trace | null {
 }
 
 /** The trace of a device's value, if this node has other values than the device saw. `replaced` says which writes led to the values that
- *  the device saw. Below feature level 6 it is empty, and only the device's token can pick these writes from the traces of the values here.
+ *  the device saw. If the device received them below feature level 6, it is empty, and only the device's token can pick these writes from
+ *  the traces of the values here.
  *
  *  A trace implies all earlier writes of each run that it lists, and this node's run may have written the siblings. So the device's changes
  *  are recorded under a synthetic run, as if the device were a node. */

@@ -158,7 +158,8 @@ export function versionFor(state: ControlState, command: Command): number {
   if (command.kind === "set-text") return presentText(state, command.name)?.version ?? 0;
   if (command.kind === "set-schema") return presentSchema(state.schemas.get(placeOfPolicy(command)))?.version ?? 0;
   if (command.kind === "set-table") return state.tables.get(command.table)?.version ?? 0;
-  // The version of the whole state is accepted too, because roles have no version of their own at lower feature levels.
+  // The version of the whole state is accepted too, because a role that was set below feature level 3 has no version
+  // of its own.
   if (command.kind === "set-role" && hadRule(state, "roleVersions") && command.ifVersion !== state.version)
     return versionOfRole(state.roles.get(command.role));
   if (command.kind === "set-issuer") return state.issuers.get(command.issuer)?.version ?? 0;

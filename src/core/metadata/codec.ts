@@ -130,6 +130,8 @@ export function decodeCommand(bytes: Uint8Array, levelKnown: number = LEVEL_KNOW
 
 // ---- the state
 
+/** The optional lists are left out if they are empty, so that a state which was stored before they existed keeps
+ *  its bytes and its hash. */
 const stateSchema = z.strictObject({
   version: count,
   cluster: clusterSchema,
@@ -137,11 +139,9 @@ const stateSchema = z.strictObject({
   partitionBits,
   featureLevel,
   members: z.array(memberSchema).max(MAX.members),
-  /** Left out if there are none: nodes of level 3 don't know them. */
   followers: z.array(followerSchema).min(1).max(FOLLOWERS_MAX).exactOptional(),
   removed: z.strictObject({ ids: z.array(removedSchema).max(MAX.removed), floorMs: timeMs }),
   placement: z.strictObject({ kind: z.literal("everywhere"), minOwners }),
-  /** Left out if there are none: nodes of level 2 don't know them. */
   homes: z.array(homeSchema).min(1).max(HOMES_MAX).exactOptional(),
   sharding: shardingSchema.exactOptional(),
   pins: z.array(pinSchema).min(1).max(PINS_MAX).exactOptional(),
@@ -155,26 +155,19 @@ const stateSchema = z.strictObject({
   drops: z.array(dropSchema).min(1).max(DROPS_MAX).exactOptional(),
   endedDrops: z.array(endedDropSchema).min(1).max(ENDED_DROPS_MAX).exactOptional(),
   policies: z.array(bucketPolicySchema).max(MANY_MAX),
-  /** Left out if there are none: nodes of level 3 don't know them. */
   schemas: z.array(recordSchemaSchema).min(1).max(SCHEMAS_MAX).exactOptional(),
-  /** From feature level 2 on. Left out if there are none, because nodes of level 1 can't read it. */
   tables: z.array(agreedTableSchema).min(1).max(TABLES_MAX).exactOptional(),
   joinTokens: z.array(joinTokenSchema).max(MAX.joinTokens),
   roles: z.array(accessRoleSchema).max(MAX.roles),
   apiTokens: z.array(apiTokenSchema).max(MANY_MAX),
-  /** Left out if there are none: nodes of level 2 don't know it. */
   issuers: z.array(agreedIssuerSchema).min(1).max(ISSUERS_MAX).exactOptional(),
   keys: z.array(keyReferenceSchema).max(MAX.keys),
-  /** Left out if there are none: states of feature level 1 have no such table. */
   bucketKeys: z.array(bucketKeySchema).min(1).max(KEY_ROWS_MAX).exactOptional(),
   foldsSinceMs: count.exactOptional(),
   keyReleases: keyReleasesSchema.exactOptional(),
   defaultKey: defaultKeySchema.exactOptional(),
-  /** Left out if there are none: nodes of level 1 don't know it. */
   limits: z.array(limitsOfSchema).min(1).max(MAX.limits).exactOptional(),
-  /** Left out if there are none: nodes of level 2 don't know it. */
   endedRuns: z.array(endedRunsSchema).min(1).max(MAX.endedRuns).exactOptional(),
-  /** Left out if there are none: nodes of level 2 don't know it. */
   texts: z.array(agreedTextSchema).min(1).max(TEXTS_MAX).exactOptional(),
   autopilot: autopilotSchema,
   security: agreedSecuritySchema.exactOptional(),

@@ -24,7 +24,7 @@ const envelope = {
   by: author,
   atMs: timeMs,
   reason: reasonText.nullable(),
-  /** The id of the client's request, if a client requested the command. From feature level 2 on. */
+  /** The id of the client's request, if a client requested the command. */
   request: requestId.exactOptional(),
   /** The command applies only at this version: the version of the policy, bucket settings or text that it sets, otherwise the version of
    *  the state. See `versionFor`. */
@@ -95,7 +95,7 @@ const lifecycle = [
     instance,
   }),
   commandOf("finalize", { featureLevel }),
-  /** A node's runs before this time have ended, and every owner has them completely. From feature level 3 on. */
+  /** A node's runs before this time have ended, and every owner has them completely. */
   commandOf("end-runs", {
     ...endedRunsSchema.omit({ edition: true }).shape,
     /** True if runs that were recorded as ended have written more since. */
@@ -111,22 +111,21 @@ const group = [
 
 const settings = [
   commandOf("set-policy", { bucket: bucketName, prefix: keyPrefix.exactOptional(), policy: policySchema.nullable() }),
-  /** Null removes the schema. From feature level 4 on. */
+  /** Null removes the schema. */
   commandOf("set-schema", { bucket: bucketName, prefix: keyPrefix.exactOptional(), text: schemaText.nullable() }),
   /** Null: back to the defaults, as if it had never been set. */
   commandOf("set-bucket", { bucket: bucketName, settings: bucketSettingsSchema.nullable() }),
-  /** From feature level 3 on, like `end-drop`. */
   commandOf("drop-bucket", { bucket: bucketName }),
   /** `since` identifies the drop; null means the current drop. */
   commandOf("end-drop", { bucket: bucketName, since: count.nullable(), outcome: z.enum(["done", "cancelled"]) }),
   /** Null removes the table. */
   commandOf("set-table", { table: tableName, declaration: tableSchema.nullable() }),
-  /** Null deletes the text. From feature level 3 on. */
+  /** Null deletes the text. */
   commandOf("set-text", { name: textName, content: textSchema.nullable() }),
   commandOf("set-placement", { minOwners }),
   commandOf("set-autopilot", { settings: autopilotSchema }),
   commandOf("set-bucket-key", bucketKeySchema.pick({ bucket: true, fingerprint: true, wrapped: true }).shape),
-  /** `existing` names the buckets that stay as they are. From feature level 4 on. */
+  /** `existing` names the buckets that stay as they are. */
   commandOf("set-default-key", {
     ...defaultKeySchema.pick({ fingerprint: true, wrapped: true }).shape,
     existing: defaultKeySchema.shape.exempt,
@@ -137,14 +136,13 @@ const settings = [
 /** For a switch or a retirement: the members that were queried, and the version of the holder table at that time. */
 const checked = z.strictObject({ members: z.array(name).max(MAX.members), tableVersion: count }).nullable();
 const holderFields = { shard: count, node: name, cause: causeSchema.exactOptional() };
-/** From feature level 3 on. */
 const homes = [
   /** Null removes the home. `holders` names the first holders of each shard of a new home, and is empty otherwise. */
   commandOf("set-home", {
     home: homeName,
     settings: homeSettingsSchema.nullable(),
     holders: z.array(nodesSchema).max(SHARDS_OF_HOME_MAX),
-    /** Applies only to a new home. From feature level 4 on. */
+    /** Applies only to a new home. */
     publicHash: z.literal(true).exactOptional(),
   }),
   commandOf("set-routing", { reads: z.enum(READS_BY) }),
@@ -177,7 +175,7 @@ const homes = [
     step: z.enum(["take", "copy", "close", "reopen", "switch", "end"]),
     checked,
   }),
-  /** `holders` lists the first holders of each new shard, and is empty for a reversal. From feature level 4 on, like `reshard-report`. */
+  /** `holders` lists the first holders of each new shard, and is empty for a reversal. */
   commandOf("reshard", {
     home: homeName,
     shards: homeSettingsSchema.shape.shards,
@@ -218,7 +216,7 @@ const access = [
   commandOf("set-security", { security: securitySchema }),
   /** A member or a follower announces the certificate that it presents from now on. */
   commandOf("certify", { member, certificate: certificateSchema }),
-  /** Null removes the limits. From feature level 2 on. */
+  /** Null removes the limits. */
   commandOf("set-limits", { who: limited, limits: limitsSchema.nullable() }),
 ] as const;
 

@@ -1,7 +1,7 @@
 import { z } from "zod";
 import { type BucketKey, bucketName, count, MAX } from "./schemas.ts";
 
-// How the key of a dropped bucket leaves the state, from feature level 5 on.
+// How the key of a dropped bucket leaves the state.
 //
 // 1. Dropped: the key has no place among MAX.bucketKeys. Replicas keep it, and refuse writes to the bucket.
 // 2. Expired, once DROPPED_KEYS_MAX later keys were dropped: replicas treat it as destroyed, so no replica sends old values any more.

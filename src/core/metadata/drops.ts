@@ -1,7 +1,7 @@
 import { z } from "zod";
 import { author, bucketName, count, reasonText, timeMs } from "./schemas.ts";
 
-// The state of buckets that are being dropped, or were dropped recently. From feature level 3 on.
+// The state of buckets that are being dropped, or were dropped recently.
 
 export const DROPS_MAX = 16;
 /** How many finished drops are kept, for clients that ask how a drop ended. */

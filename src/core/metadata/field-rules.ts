@@ -31,7 +31,7 @@ export const fieldRuleSchema = z.strictObject({
 });
 export type FieldRule = z.infer<typeof fieldRuleSchema>;
 
-/** True if nodes of earlier feature levels can't read this grant. */
+/** True if the grant has conditions on fields, or one of the verbs `create`, `update` and `delete`. */
 export function checksWrites(grant: object): boolean {
   return "fields" in grant || ("verb" in grant && isEffect(String(grant.verb)));
 }

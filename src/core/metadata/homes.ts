@@ -4,7 +4,7 @@ import type { Pin } from "./moves.ts";
 import { causeSchema, PLACING_CAUSES, rebalancingFields } from "./rebalancing.ts";
 import { count, MAX, name, text, timeMs } from "./schemas.ts";
 
-// Homes: where buckets live, and which nodes hold each shard (docs/internals/placement.md, Homes and shards). From feature level 3 on.
+// Homes: where buckets live, and which nodes hold each shard (docs/internals/placement.md, Homes and shards).
 
 /** The name of the replica that every node holds. Buckets live there unless a home names them. */
 export const EVERYWHERE_NAME = "everywhere";
@@ -21,8 +21,7 @@ export const SHARDS_MAX = 1_024;
 export const SHARDS_OF_NODE_MAX = 128;
 /** No shard number is used twice. These last for 8 million reshardings to the largest home. */
 export const SHARD_NUMBER_MAX: number = 2 ** 31 - 1;
-/** Without the feature `longShardNumbers`, members may compute the partitions of tokens in 32 bits, which leaves 15 for
- *  a shard's number. */
+/** The limit for commands that were logged below feature level 5 (old-levels.ts). */
 export const SHORT_SHARD_NUMBER_MAX: number = 2 ** 15 - 1;
 /** The space in the state for all homes at their limits. */
 export const HOMES_BYTES_MAX: number = 2 * 2 ** 20;
@@ -76,10 +75,10 @@ const holdersSchema = z.strictObject({
   unopened: nodesSchema.min(1).exactOptional(),
   /** The cluster was restored without this shard. No holder starts it empty: the node that gets its folder from a restore holds it. */
   awaitsRestore: z.literal(true).exactOptional(),
-  /** The last holder that was added on an operator's request or for load, and when it began to join. From feature level 4 on. */
+  /** The last holder that was added on an operator's request or for load, and when it began to join. */
   placed: z.strictObject({ node: name, cause: z.enum(PLACING_CAUSES), atMs: timeMs }).exactOptional(),
   /** Members that have left the holders or were given up, each with the version in which that happened. They accept
-   *  writes until they learn of it, and stay listed until they have handed these over. From feature level 6 on. */
+   *  writes until they learn of it, and stay listed until they have handed these over. */
   former: z
     .array(z.strictObject({ node: name, since: count }))
     .min(1)

@@ -2,7 +2,7 @@ import { z } from "zod";
 import { isLoopbackHost } from "../../kernel/host-port.ts";
 import { count, MAX, name, text } from "./schemas.ts";
 
-// Issuers: the OpenID Connect providers whose JWTs identify users (src/security/oidc). In the control plane from feature level 3 on.
+// Issuers: the OpenID Connect providers whose JWTs identify users (src/security/oidc).
 
 export const ISSUERS_MAX = 16;
 export const AUDIENCES_MAX = 4;

@@ -1,4 +1,4 @@
-// The syntax of key patterns in roles, such as `cart/{sub}/`. From feature level 3 on.
+// The syntax of key patterns in roles, such as `cart/{sub}/`.
 
 export const PATTERN_CHARS_MAX = 128;
 /** The verbs that a rule on keys may have. */

@@ -2,7 +2,7 @@ import { z } from "zod";
 import { generationId } from "./generations.ts";
 import { bucketName, count, name, timeMs } from "./schemas.ts";
 
-// The state of buckets that are moving to another home, or have moved. From feature level 3 on.
+// The state of buckets that are moving to another home, or have moved.
 
 /** How many moves operators may run at once. A resharding may run as many again. */
 export const MOVES_MAX = 8;

@@ -1,7 +1,7 @@
 import { z } from "zod";
 import { clusterSchema, timeMs } from "./schemas.ts";
 
-// Records the first step of a restore with homes, which the later steps must match. From feature level 5 on. A restored cluster starts at
+// Records the first step of a restore with homes, which the later steps must match. A restored cluster starts at
 // the newest level, whatever level its backups have.
 
 export const restoreOriginSchema = z.strictObject({

@@ -44,7 +44,7 @@ export const MAX = {
   endedRuns: 512,
 } as const;
 
-/** With `largeTables`, a cluster may have a token for each device, and a policy and settings for each customer's bucket. These
+/** A cluster may have a token for each device, and a policy and settings for each customer's bucket. These
  *  tables may then have MANY_MAX entries. Above their limit in MAX, they may take at most MANY_BYTES_MAX each, because every node gets the
  *  whole state after each change. */
 export const MANY_MAX = 4_096;
@@ -134,7 +134,7 @@ export const memberSchema = newMemberSchema.extend({
   joinedAtMs: timeMs,
   /** Runs under this id that started at or before this time belong to a former member: they are closed. */
   actorsAfterMs: timeMs,
-  /** From feature level 2 on, if the cluster has its own certificate authority. */
+  /** Present if the cluster has its own certificate authority. */
   certificate: certificateSchema.exactOptional(),
 });
 export type Member = z.infer<typeof memberSchema>;
@@ -150,7 +150,7 @@ export const removedSchema = z.strictObject({
 });
 export type Removed = z.infer<typeof removedSchema>;
 
-/** One node's ended runs, which every owner has completely: all its runs that began before a time. From feature level 3 on. */
+/** One node's ended runs, which every owner has completely: all its runs that began before a time. */
 export const endedRunsSchema = z.strictObject({
   node: name,
   beforeMs: timeMs,
@@ -163,12 +163,12 @@ export const endedRunsSchema = z.strictObject({
   edition: count,
 });
 
-/** From feature level 2 on: true if conflicts that the policy can decide are resolved automatically. */
+/** True if conflicts that the policy can decide are resolved automatically. */
 const settle = z.boolean().exactOptional();
 const level = z.string().regex(/^[A-Za-z0-9][A-Za-z0-9:,_-]{0,63}$/, "must be a level, such as quorum");
-/** The default consistency level of the bucket's writes (kernel/consistency-levels.ts). From feature level 2 on. */
+/** The default consistency level of the bucket's writes (kernel/consistency-levels.ts). */
 const w = level.exactOptional();
-/** The default consistency level of the bucket's reads. From feature level 3 on. */
+/** The default consistency level of the bucket's reads. */
 const r = level.exactOptional();
 /** Policies that consist of their name alone. The others have further fields, below. */
 type PlainPolicy = Exclude<PolicyName, "siblings" | "region-order">;
@@ -202,7 +202,7 @@ export const setPolicySchema = z.strictObject({
 export type SetPolicy = z.infer<typeof setPolicySchema>;
 export const bucketPolicySchema = setPolicySchema.extend({
   bucket: bucketName,
-  /** From feature level 2 on. A policy without a prefix applies to all keys for which no other policy has a matching prefix. */
+  /** A policy without a prefix applies to all keys for which no other policy has a matching prefix. */
   prefix: keyPrefix.exactOptional(),
   /** Newest first. */
   history: z.array(setPolicySchema).max(MAX.policyHistory),
@@ -217,7 +217,7 @@ export const bucketSettingsSchema = z.strictObject({
   quotaBytes: count.nullable(),
   /** The log reaches back at least this far. */
   historyMs: count.nullable(),
-  /** The default TTL of records. From feature level 2 on. */
+  /** The default TTL of records. */
   ttlMs: z
     .int()
     .min(1_000)
@@ -247,11 +247,11 @@ export const grantSchema = z
     bucketPrefix: z.string().regex(/^[a-z0-9._-]{0,64}$/, "a bucket's name has 1 to 64 of a-z 0-9 . _ -"),
     /** From feature level 7 on. */
     exact: z.literal(true).exactOptional(),
-    /** One key, or a key prefix if it ends in a slash or is empty. From feature level 3 on. */
+    /** One key, or a key prefix if it ends in a slash or is empty. */
     keyPattern: text(PATTERN_CHARS_MAX)
       .refine(isPattern, "a claim must fill a whole segment, as in cart/{sub}/")
       .exactOptional(),
-    /** Conditions on the fields of what is written. From feature level 4 on, as are `create`, `update` and `delete`. */
+    /** Conditions on the fields of what is written. */
     fields: z.array(fieldRuleSchema).min(1).max(FIELDS_OF_RULE_MAX).exactOptional(),
   })
   .refine(({ verb, keyPattern }) => keyPattern === undefined || KEY_VERBS.includes(verb) || isEffect(verb), {
@@ -286,7 +286,7 @@ const roleVersionSchema = z.strictObject({
 });
 export const accessRoleSchema = roleVersionSchema.extend({
   role: name,
-  /** Newest first. From feature level 3 on. */
+  /** Newest first. */
   history: z.array(roleVersionSchema).min(1).max(MAX.roleHistory).exactOptional(),
 });
 export type AccessRole = z.infer<typeof accessRoleSchema>;
@@ -328,7 +328,7 @@ export const keyReferenceSchema = z.strictObject({
 });
 export type KeyReference = z.infer<typeof keyReferenceSchema>;
 
-/** A bucket's own key, from feature level 2 on. */
+/** A bucket's own key. */
 export const bucketKeySchema = z.strictObject({
   bucket: bucketName,
   /** Fingerprint of the key. It stays the same however the key is wrapped. */
@@ -338,9 +338,9 @@ export const bucketKeySchema = z.strictObject({
     .string()
     .regex(/^[A-Za-z0-9+/]{80}$/, "must be 60 bytes of base64")
     .nullable(),
-  /** The homes in which the bucket has lived since it got the key. Absent: only everywhere. From feature level 3 on. */
+  /** The homes in which the bucket has lived since it got the key. Absent: only everywhere. */
   homes: z.array(generationId).min(1).max(64).exactOptional(),
-  /** The version in which the bucket's drop ended, or in which the key expired (dropped-keys.ts). From feature level 5 on. */
+  /** The version in which the bucket's drop ended, or in which the key expired (dropped-keys.ts). */
   dropped: count.exactOptional(),
   /** `wrapped` is null because the drop is long ago. Unlike a destruction, this leaves the key files as they are. */
   expired: z.literal(true).exactOptional(),
@@ -385,7 +385,7 @@ export const autopilotSchema = z.strictObject({
   /** How long a candidate must have been healthy before it may vote. */
   stabiliseMs: z.int().min(0).max(DAY_MS),
   votersMax: z.union([z.literal(3), z.literal(5)]),
-  /** How long a member must be silent before it is removed. Absent: nobody is removed. From feature level 3 on. */
+  /** How long a member must be silent before it is removed. Absent: nobody is removed. */
   removeAfterMs: z
     .int()
     .min(REMOVE_AFTER_MS_MIN)

@@ -59,7 +59,7 @@ export interface ControlState {
   readonly endedDrops?: Readonly<EndedDrop>[];
   /** The key is made by `placeOfPolicy`. */
   readonly policies: ReadonlyMap<string, Readonly<BucketPolicy>>;
-  /** From feature level 4 on. The key is made by `placeOfPolicy`, too. */
+  /** The key is made by `placeOfPolicy`, too. */
   readonly schemas: ReadonlyMap<string, Readonly<RecordSchema>>;
   readonly tables: ReadonlyMap<string, Readonly<AgreedTable>>;
   readonly joinTokens: ReadonlyMap<string, Readonly<JoinToken>>;
@@ -68,11 +68,12 @@ export interface ControlState {
   readonly issuers: ReadonlyMap<string, Readonly<Issuer>>;
   readonly keys: ReadonlyMap<string, Readonly<KeyReference>>;
   readonly bucketKeys: ReadonlyMap<string, Readonly<BucketKey>>;
-  /** When the cluster was upgraded to the level of the feature `folds`. Absent if it began at that level, or is below it. */
+  /** When the cluster was upgraded from a feature level below 5, at which no counter folded. Absent if it began at a
+   *  later level. */
   readonly foldsSinceMs?: number;
-  /** From feature level 5 on, once the key of a dropped bucket has expired. */
+  /** Present once the key of a dropped bucket has expired. */
   readonly keyReleases?: Readonly<KeyReleases>;
-  /** From feature level 4 on, if all new buckets are encrypted. */
+  /** Present if all new buckets are encrypted. */
   readonly defaultKey?: Readonly<DefaultKey>;
   /** The key is a role, a token's label, a user, `ISSUER:*`, or `anonymous`. */
   readonly limits: ReadonlyMap<string, Readonly<z.infer<typeof limitsOfSchema>>>;
@@ -80,9 +81,9 @@ export interface ControlState {
   /** The key is a node: a member, or a former one that is remembered. */
   readonly endedRuns: ReadonlyMap<string, Readonly<z.infer<typeof endedRunsSchema>>>;
   readonly autopilot: Readonly<AutopilotSettings>;
-  /** From feature level 2 on, if the cluster has its own certificate authority. */
+  /** Present if the cluster has its own certificate authority. */
   readonly security?: Readonly<AgreedSecurity>;
-  /** From feature level 5 on, if the cluster was restored with homes. */
+  /** Present if the cluster was restored with homes. */
   readonly restoredFrom?: Readonly<RestoreOrigin>;
 }
 

@@ -1,7 +1,7 @@
 import { z } from "zod";
 import { bucketName, count, keyPrefix, text } from "./schemas.ts";
 
-// The declarations of tables, which expose a bucket's records as rows for SQL (src/db/sql). From feature level 2 on.
+// The declarations of tables, which expose a bucket's records as rows for SQL (src/db/sql).
 
 export const TABLES_MAX = 32;
 export const COLUMNS_MAX = 32;
@@ -30,7 +30,7 @@ const columnFields = z.strictObject({
 });
 
 export const columnSchema = columnFields.extend({
-  /** The default as JSON text, because the state's canonical encoding has no fractions. From feature level 6 on. */
+  /** The default as JSON text, because the state's canonical encoding has no fractions. */
   defaultJson: z
     .string()
     .max(DEFAULT_CHARS_MAX)

@@ -2,7 +2,7 @@ import { z } from "zod";
 import { isWellFormed, utf8 } from "../../kernel/bytes.ts";
 import { author, count, reasonText, timeMs } from "./schemas.ts";
 
-// Versioned texts that applications store in the control plane, such as their own configuration or policies. From feature level 3 on.
+// Versioned texts that applications store in the control plane, such as their own configuration or policies.
 
 export const TEXTS_MAX = 64;
 export const TEXT_BYTES_MAX = 32_768;

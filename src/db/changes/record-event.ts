@@ -23,7 +23,6 @@ export interface DeviceFields {
   readonly lacks?: View | undefined;
   readonly recent?: View | undefined;
   readonly missing?: View | undefined;
-  /** From feature level 5 on. */
   readonly names?: RecordNames | undefined;
   /** If the record's values expire at different times. */
   readonly phases?: readonly PhaseView[];

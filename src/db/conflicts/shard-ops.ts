@@ -20,7 +20,7 @@ import { pageOfShard, type ShardPage } from "./merged-pages.ts";
 import { type BulkResolution, type Rule, settleListed } from "./resolve.ts";
 import { type Differences, linesOfDifferences, type SimulationRequest, simulateAt } from "./simulation.ts";
 
-// The operations on one shard's conflicts, and their codecs. Released nodes send requests in the public API's format, so the codecs use it.
+// The operations on one shard's conflicts, and their codecs. Nodes of 0.2.0 send requests in the public API's format, so the codecs use it.
 
 const CONFLICTS = "/v1/conflicts";
 const NDJSON = "application/x-ndjson";

@@ -4,7 +4,7 @@ import { meetBound } from "../consistency/staleness.ts";
 import type { ShardOp } from "../router/shard-op.ts";
 import { asIs, jsonCodec } from "../router/wire.ts";
 
-/** Waits until this replica meets the request's session token, consistency level and staleness bound. Needs feature level 4. */
+/** Waits until this replica meets the request's session token, consistency level and staleness bound. */
 export const MEET_TERMS: ShardOp<{ readonly bucket: string }, null> = {
   name: "row-feed.meet-terms",
   isRead: true,

@@ -13,7 +13,7 @@ import { MEET_TERMS } from "./read-terms.ts";
 import { LocalRowFeed, type RowBatch, type RowFeed } from "./row-feed.ts";
 import type { Mirrored } from "./source.ts";
 
-// Streaming RPC for a feed of rows: batches go from the holder to the reader, and barriers the other way. From feature level 4 on.
+// Streaming RPC for a feed of rows: batches go from the holder to the reader, and barriers the other way.
 
 const KIND = "row-feed";
 const requestSchema = z.object({ bucket: text, prefix: text.default("") });

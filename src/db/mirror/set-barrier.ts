@@ -12,8 +12,7 @@ import { asRefusal } from "../router/fan-out.ts";
 import type { Router } from "../router/router.ts";
 
 // Waits until all members enforce a change to the sets that grant rights. In a home, each node checks rights against its own mirror of the
-// sets, even if it doesn't hold them. So a write that is on all holders' disks takes effect only when all those mirrors have it. Sets need
-// feature level 4, so each member knows this channel.
+// sets, even if it doesn't hold them. So a write that is on all holders' disks takes effect only when all those mirrors have it.
 
 const CHANNEL = "set-barrier";
 const requestSchema = z.object({

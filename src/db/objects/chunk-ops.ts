@@ -8,7 +8,7 @@ import { asIs, jsonCodec, type ReceivedReply } from "../router/wire.ts";
 import { chunksAt } from "./local-bodies.ts";
 
 // The chunk operations that a holder runs for the node that serves a client. The request's id names the lease. Each operation may be
-// retried at another holder. Holders support them from feature level 4 on.
+// retried at another holder.
 
 const nameSchema = z.string().regex(BLOB_NAME);
 const NOTHING = asIs(z.null());

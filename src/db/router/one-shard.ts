@@ -5,8 +5,7 @@ import { checkBucket, checkKey } from "../keys.ts";
 import { type RouteOptions, type Router, retryIfMoved } from "./router.ts";
 import type { ShardOp } from "./shard-op.ts";
 
-// Routing of calls that need exactly one shard: those about one key, and atomic batches. Nodes of earlier releases take such calls only as
-// whole HTTP requests.
+// Routing of calls that need exactly one shard: those about one key, and atomic batches.
 
 /** Runs the operation on the shard that `find` returns. If the bucket has just moved, it runs on the new one. */
 export function atOneShard<I, O>(

@@ -5,7 +5,7 @@ import type { Codec } from "./wire.ts";
 /** An operation on one shard. It is sent to the node with the data, because a write's guard runs inside the shard's transaction. Locally
  *  it is a plain call: its input and output are encoded only between nodes. */
 export interface ShardOp<I, O> {
-  /** Its name between nodes. Nodes of earlier releases know it by this name. */
+  /** Its name between nodes. It must not change, because nodes of two releases call each other during an upgrade. */
   readonly name: string;
   /** True if it changes nothing. */
   readonly isRead: boolean;

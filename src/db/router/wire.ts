@@ -12,7 +12,7 @@ import type { DatabaseDeps } from "../deps.ts";
 import { PROBLEM_TYPE, type Problem } from "../problems.ts";
 import { JSON_TYPE } from "../values/values.ts";
 
-// The wire format of operations between nodes. Released nodes send each other requests in the shape of HTTP, so the format keeps that
+// The wire format of operations between nodes. Nodes of 0.2.0 send each other requests in the shape of HTTP, so the format keeps that
 // shape. Only codecs depend on it.
 
 /** The kind of the channels that carry operations, and clients' requests that are forwarded unchanged to a holder. */

@@ -19,7 +19,7 @@ import { jsonOfChange, type PlainChange, plainChangeSchema } from "./plain-chang
 import { Rows, type Writer } from "./rows.ts";
 
 // Row-level access through the router, for a protocol whose buckets may have a home. It offers only what can be sent to a holder: no
-// guard, and no feed of commits. Holders support these operations from feature level 4 on.
+// guard, and no feed of commits.
 
 export type { PlainChange, PlainOp } from "./plain-changes.ts";
 

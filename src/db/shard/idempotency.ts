@@ -158,7 +158,7 @@ function asked({ bucket, key, ops, life }: Write): readonly unknown[] {
   return life === undefined ? [bucket, key, plain] : [bucket, key, plain, life];
 }
 
-/** Earlier releases hash a removal without this member, and a request that one of them took may be repeated here. */
+/** 0.2.0 hashes a removal without this member, and a request that such a node took may be repeated here. */
 function withoutNeedsMap({ needsMap: _, ...op }: { readonly needsMap?: true }): object {
   return op;
 }

@@ -17,7 +17,7 @@ import type { Reader, Writer } from "../../kernel/bytes.ts";
 import { parseActorId } from "../../kernel/ids.ts";
 import { digestOfEarlier, latestSums, type SeenSums, sumsIn } from "../../replica/api.ts";
 
-// The names in a `Starling-Context`, from feature level 5 on. Most contexts need none, because the id of a value follows from its dot. A
+// The names in a `Starling-Context`. Most contexts need none, because the id of a value follows from its dot. A
 // context adds the ids of the other values, so that it survives a move. It also adds the state of each counter, so that a removal takes
 // exactly the counts that its writer saw.
 
@@ -41,7 +41,7 @@ export function writeNames(out: Writer, row: Row, dots: readonly Dot[]): void {
 }
 
 /** Like `writeNames`, but lists only the sums of each node's latest run, and ends with a digest of the others
- *  (replica/write/earlier-sums.ts). Needs the feature `compactNames`. */
+ *  (replica/write/earlier-sums.ts). */
 export function writeCompactNames(out: Writer, row: Row, dots: readonly Dot[]): void {
   const sums = sumsIn(row);
   writeWithSums(out, row, dots, latestSums(sums));

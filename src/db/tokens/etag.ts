@@ -39,9 +39,7 @@ export interface TagInputs {
 }
 
 /** The tag that responses carry: the record's tag, then the fingerprint of its revision, unless the dots serve as the
- *  revision. Caches compare the whole tag, because some views include dots. Conditional writes compare the revision.
- *  Earlier releases parse the revision as the name of a view, so they accept the tag as long as the dots are the
- *  same. */
+ *  revision. Caches compare the whole tag, because some views include dots. Conditional writes compare the revision. */
 export function withRevision(tag: string, { sha256, salt, keyHash }: TagInputs, row: Row): string {
   const revision = revisionOf(row);
   return revision === null ? tag : `${tag}-${rowFingerprint(digestOfDots(sha256, salt, keyHash, revision))}`;

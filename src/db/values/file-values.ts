@@ -32,7 +32,7 @@ export interface FileReference {
 /** A file that a write attaches. A node that has seen all its bytes adds their digest, so that the write's fingerprint depends on them. */
 export interface AttachedFile extends FileReference {
   readonly digest?: string | undefined;
-  /** What the client expects `hashOfParts` to be. Nodes of earlier releases refuse a value with this member, so no node ignores it. */
+  /** What the client expects `hashOfParts` to be. */
   readonly hash?: string | undefined;
 }
 

@@ -39,8 +39,7 @@ export class ChunkPeers {
     return this.#replica.heard().filter(({ isSilent }) => !isSilent);
   }
 
-  /** Null if the node did not carry out the request, and undefined if no response came. A node of an earlier version
-   *  returns 404. */
+  /** Null if the node did not carry out the request, and undefined if no response came. */
   async ask(
     node: NodeId,
     path: string,

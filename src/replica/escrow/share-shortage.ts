@@ -6,7 +6,7 @@ import type { Accepted } from "../write/jobs.ts";
 
 // Finds the writes that were refused for lack of escrow, and explains where the rest of the counter is.
 
-/** Released offline clients wait only if a refusal has these words. Current ones read `waitsForReplication`. */
+/** Part of the refusal's detail. Programs read `waitsForReplication` instead. */
 const UNHEARD = "until all nodes have heard of it";
 
 const IF_UNOPENED =

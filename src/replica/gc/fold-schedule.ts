@@ -71,7 +71,7 @@ export class FoldSchedule {
   }
 
   /** Null if the bucket's counters can't fold now. After a move, this replica doesn't know when the runs of the other
-   *  replica ended. And before the upgrade, no run stopped counting by itself. */
+   *  replica ended. And below feature level 5, no run stopped counting by itself. */
   termsOf(bucket: string): FoldTerms | null {
     const { owners, tuning, earliestNowMs } = this.#options;
     const atMs = earliestNowMs() - tuning.lagMs;

@@ -2,8 +2,8 @@ import type { Dot, IdempotencyKey, ShareChange, Sums, Taken } from "../../../crd
 import { EMPTY_BYTES, equalBytes, type Reader, type Writer } from "../../kernel/bytes.ts";
 
 // What an idempotency receipt holds, in the current format (receipts.ts) and in the old one
-// (replica/legacy/old-receipts.ts). If several nodes accept the same request, for example during a network partition,
-// their log entries are duplicates.
+// (replica/old-formats/old-receipts.ts). If several nodes accept the same request, for example during a network
+// partition, their log entries are duplicates.
 
 /** If an entry removed more dots than this, its receipt names none of them. */
 export const REMOVED_MAX = 32;
@@ -21,7 +21,7 @@ export interface ReceiptDuplicate extends Taken {
   readonly atMs: number;
   /** `alike`: the values are the same in all duplicates that have the same `digest`, or none. `own`: they depend on
    *  what the node had, and can't be compared. `owed`: if there are several duplicates, all but one are undone
-   *  (replica/legacy/compensation.ts). */
+   *  (replica/old-formats/compensation.ts). */
   readonly values: "alike" | "own" | "owed";
   /** The digest of values that depend on what the node had (value-digest.ts). Only with `alike`. */
   readonly digest?: Uint8Array;

@@ -80,7 +80,7 @@ export function receiptRow(place: KeyLocation, receipt: Receipt, nowMs: number):
 const VERSION = 2;
 
 const VALUES = ["own", "alike", "owed"] as const;
-/** A flag in the byte that has the index of `values`. From feature level 6 on. */
+/** A flag in the byte that has the index of `values`. */
 const WITH_DIGEST = 8;
 
 export function encodeReceipt(receipt: Receipt): Uint8Array {

@@ -7,7 +7,7 @@ import type { PartitionSeen } from "../types/records.ts";
 
 // A short form of all vectors of a replica: for each writer, how many dots of its runs they cover in all partitions. A
 // writer pushes its entries in one order, so the log of any node leads back to the vectors (log-positions.ts). A hash
-// proves that they are the same.
+// proves that they are the same. Only feed tokens that were issued below feature level 5 have this form.
 
 export interface WriterSums {
   /** By `writerOf`. If there is only ALL_WRITERS, it leads back only in a log that has passed through the same

@@ -70,8 +70,7 @@ export class KeyReservations {
     rpc.handle(RELEASE_KEY, (request) => this.#grantor.release(request));
   }
 
-  /** Makes one attempt, which needs the feature `keyReservations`. Resolves with null if it fails, and then holds
-   *  nothing.
+  /** Makes one attempt. Resolves with null if it fails, and then holds nothing.
    *  @param sinceMs when the contender made its first attempt (wall ms) */
   async reserve(key: RowKey, sinceMs: number): Promise<Reservation | null> {
     const { env, pipeline } = this.#options;

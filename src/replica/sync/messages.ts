@@ -50,7 +50,7 @@ const rowsBody = z.object({
   /** A larger leaf is only listed in the response (`large`), and can be fetched as a snapshot. If absent, the caller
    *  accepts as much as fits in a frame. */
   maxBytes: count.optional(),
-  /** Also send the readable rows of damaged leaves. Earlier releases ignore this, and omit damaged leaves. */
+  /** Also send the readable rows of damaged leaves. */
   evenDamaged: z.boolean().optional(),
 });
 export type RowsRequest = z.infer<typeof rowsBody>;

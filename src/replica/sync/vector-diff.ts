@@ -9,7 +9,7 @@ import type { RunTable } from "../rows/run-table.ts";
 // of each writer. The response omits the runs whose digest matches, and names each other run once, not once for each
 // partition. This needs no agreement on which runs have ended, so it also works while a member is down.
 
-/** A request must fit into the handshake. The earlier runs of further writers are sent in full. */
+/** Limits the size of a request. The earlier runs of further writers are sent in full. */
 const DIGESTS_MAX = 512;
 /** A run takes some 200 bytes. */
 const RUNS_PER_PAGE = 2_048;

@@ -7,7 +7,7 @@ import type { FetchedVectors } from "./peer-vectors.ts";
 export interface ProbedVectors {
   /** By partition, what the peer has. */
   readonly vectors: ReadonlyMap<number, VersionVector>;
-  /** Does the peer's replica count towards a read's consistency level? Always true for a peer of an older version. */
+  /** Does the peer's replica count towards a read's consistency level? */
   readonly isCaughtUp: boolean;
 }
 

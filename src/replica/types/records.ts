@@ -57,7 +57,7 @@ export interface ClientWrite extends IdempotentWrite, Authorship {
     | ({ readonly dots: readonly Dot[] } & SeenNames)
     | ({ readonly vector: VersionVector } & SeenNames)
     | { readonly dots: readonly Dot[]; readonly vector: VersionVector; readonly unnamed?: Unnamed };
-  /** The write is an edit of a device, which names the values that it removes. From feature level 5 on. */
+  /** The write is an edit of a device, which names the values that it removes. */
   readonly named?: NamedWrite;
   /** By the names of escrow shares, the version of the last count that the writer saw (escrow/moved-shares.ts). */
   readonly seenCounts?: ReadonlyMap<string, number>;

@@ -133,7 +133,7 @@ export interface HealthReport {
   readonly load?: Load | undefined;
   /** The digest of its data, equal on all nodes that have the same data. Older versions don't send it. */
   readonly digest?: string | undefined;
-  /** The last line of its audit log. Sent from feature level 2 on. */
+  /** The last line of its audit log. */
   readonly audit?: { readonly line: number; readonly hash: string } | undefined;
   /** Sent only by a follower that has labels. */
   readonly labels?: string | undefined;

@@ -46,7 +46,7 @@ import type { PartitionSeen } from "./records.ts";
 //
 // Invariant: unless digests collide, a summary is read as exactly the seqs that it was made from, or not at all.
 //
-// The functions here are pure. read/vector-summaries.ts applies them to three kinds of token, from feature level 5 on:
+// The functions here are pure. read/vector-summaries.ts applies them to three kinds of token:
 // - A feed position uses the first detail that fits. If reading fails, the feed starts again with all records.
 // - A session does so only if it is too long otherwise. Its summary covers all that the issuing replica has. If reading
 //   fails, the replica catches up with all owners instead.

@@ -10,7 +10,6 @@ const PENDING_MAX = 16;
 export interface TimedWatermark {
   /** Its writer made it at this moment of this node's clocks, or later. */
   readonly made: Instant;
-  /** Null if a round of anti-entropy substitutes for the watermark. */
   readonly watermark: Watermark;
   /** Are all its entries here? */
   isReached(): boolean;

@@ -28,7 +28,7 @@ import { isSettled } from "../../core/conflicts/settled.ts";
 import type { ClientWrite } from "../types/records.ts";
 import { checkDotsAtFolds, namesAtFolds, opsAtFolds, refusalAtFold } from "./folded-counters.ts";
 
-// The part of a local write that needs feature level 5: ids for its values, tombstones for its removals, and its
+// The part of a local write that makes it exact: ids for its values, tombstones for its removals, and its
 // record's incarnations.
 
 type Ops = readonly (Op | BackOp)[];

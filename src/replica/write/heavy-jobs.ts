@@ -35,7 +35,7 @@ export function divide(jobs: readonly BatchJob[]): BatchJob[] | null {
  *  must be applied, so only an atomic write to several records is refused. Returns the jobs that remain to be run. */
 export function refuseOrForce(job: BatchJob, { weightMax }: RowsTooHeavy): BatchJob[] {
   if (job.kind === "entries" || countAtomicRecords(job) < 2) return [{ ...job, heavy: "unbounded" }];
-  // Released offline clients halve their batches after this error type.
+  // Offline clients halve their batches after this error type.
   const refusal = new InputError(
     "body-too-large",
     `the stored records of this atomic batch need more than ${Math.floor(weightMax / 2 ** 20)} MiB of memory together: split the batch, or give the nodes more memory`,

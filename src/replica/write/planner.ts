@@ -215,7 +215,7 @@ export class Planner {
     return ready;
   }
 
-  /** Undoes this node's duplicates of requests that were written below feature level 3 (replica/legacy/). */
+  /** Undoes this node's duplicates of requests from below feature level 3 (replica/old-formats/). */
   takeBackDoubled(batch: Transaction): void {
     compensateDuplicates(batch, this.#options.node, (by) => this.#author(by, batch.context.expiryFilter.nowMs()));
   }

@@ -41,7 +41,7 @@ export function electionProblems(values: Values): string[] {
   ];
 }
 
-/** The gossip tag in which nodes publish their timing. Nodes with the timing of `lan` omit it, as earlier versions do. */
+/** The gossip tag in which nodes publish their timing. Nodes with the timing of `lan` omit it. */
 export const ELECTION_TAG = "raft";
 const USUAL = textOf({ tickMs: NEAR.heartbeatMs, electionTicks: NEAR.electionMs / NEAR.heartbeatMs });
 

@@ -325,7 +325,7 @@ export const SETTINGS = {
   "homes.balance_load": live(
     boolean,
     "false",
-    "move shards away from a node that stays much busier than the others of its region; needs feature level 4, and the leader's value applies",
+    "move shards away from a node that stays much busier than the others of its region; the leader's value applies",
   ),
 
   // docs/concepts/consistency.md, Consistency levels.

@@ -35,7 +35,7 @@ export interface LinkHandlers {
   onRequest(op: string, body: unknown): Promise<unknown>;
   /** Handles a one-way message. Throws InputError if the link must end. */
   onNote?(body: unknown): void;
-  /** Takes an optional message, which older nodes skip. */
+  /** Takes an optional message, which a node without this handler skips. */
   onHint?(body: unknown): void;
   /** Called when the other side reports its time. If this handler is given, the link pings at once instead of waiting for the first
    *  heartbeat. */

@@ -265,14 +265,13 @@ export const EVERYBODY: Principal = new Principal(ANONYMOUS, null);
 /** The caller before the node has authenticated it. */
 export const UNAUTHENTICATED: Principal = new Principal(ANONYMOUS, []);
 
-/** Passes a client's read rights to another node. Earlier versions don't send this header, because all their clients may do
- *  everything. */
+/** Passes a client's read rights to another node. Without this header, the client may do everything. */
 export const GRANTS_HEADER = "starling-grants";
 
 /** Marks a user in the list of grants. */
 const PERSON = "person";
 
-/** Between nodes, `read:shop` is a prefix of bucket names, as earlier releases read it, and `read:=shop` is exactly one bucket. */
+/** Between nodes, `read:shop` is a prefix of bucket names, as 0.2.0 reads it, and `read:=shop` is exactly one bucket. */
 export function grantsText({ grants, isPerson }: Principal): string | null {
   const words = grants?.map(({ verb, bucketPrefix, exact, keyPattern, fields }, at) => {
     // The rules of one pattern share their conditions, which may be long: `()` stands for those of the rule before.

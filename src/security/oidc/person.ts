@@ -37,7 +37,7 @@ type Callers = Pick<ControlState, "apiTokens"> & { readonly issuers: { has(issue
 type RoleSource = Pick<Issuer, "roles" | "rolesClaim">;
 
 /** `slug(claim)` converts the claim's values to role names before they are compared. It is opt-in, because it makes different values
- *  equal. A node of an earlier version finds no claim of this name, and gives no role. */
+ *  equal. */
 const SLUG = /^slug\((.+)\)$/;
 
 /** A user's roles. A claim only chooses among the roles that an administrator has given to the issuer. */

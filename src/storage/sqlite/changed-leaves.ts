@@ -4,7 +4,7 @@ import { Batch } from "./batch.ts";
 import type { Connection } from "./connection.ts";
 
 // The table `changed_leaves`, which the first commit with changed leaves creates. It needs no schema version: its rows
-// only shorten the replay of the log at a start, so earlier releases are right to ignore them.
+// only shorten the replay of the log at a start, so a file without the table is complete.
 
 const SQL = {
   create: `CREATE TABLE IF NOT EXISTS changed_leaves

@@ -4,8 +4,8 @@ import { DamagedError } from "../store-errors.ts";
 import { Batch } from "./batch.ts";
 import type { Connection } from "./connection.ts";
 
-// The table `packed_vectors`. The first commit with packed vectors creates it, so that a file stays readable for earlier releases
-// until the cluster's upgrade is final.
+// The table `packed_vectors`. The first commit with packed vectors creates it, so files of the schemas up to 4
+// don't have it.
 
 /** The names of the runs are stored in place of this partition. */
 const ACTORS = -1;

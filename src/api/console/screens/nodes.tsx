@@ -15,7 +15,7 @@ const ORDER = ["dead", "suspect", "unknown", "left", "alive"];
 /** The nodes screen: each node's state and replication lag, reachability between regions, and this node's health checks. */
 export function Nodes({ status }: { status: Watched<Status> }) {
   const { data } = status;
-  // The first two releases have the same version and no build id. Only their feature levels tell them apart.
+  // A build from sources without their git history has no build id. Only feature levels tell such builds apart.
   const members = usePolledUntilRefused("/cluster/upgrade", 5000).data?.nodes;
   const levelOf = (node: NodeView): number | undefined => members?.find(({ id }) => id === node.id)?.protocol.max;
   if (!data) return <Waiting problem={status.problem} />;

@@ -122,7 +122,7 @@ export const CONFIGURATION_ERRORS: ErrorSubject = {
         },
         {
           type: "level-not-final",
-          status: [400, 409],
+          status: [409],
           cause: "The feature needs a higher feature level.",
           remedy: "[Upgrade](../operate/upgrade.md) all nodes, and run `starling upgrade finalize`.",
         },

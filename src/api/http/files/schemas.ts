@@ -9,7 +9,7 @@ export const parts = z.object({
     .optional()
     .openapi({
       description:
-        "The same parts, each with its size and the first 32 hexadecimal digits of its SHA-256. Absent below feature level 5.",
+        "The same parts, each with its size and the first 32 hexadecimal digits of its SHA-256.",
     }),
   partial: z
     .object({ part: z.int().min(0), size: z.int().min(1) })
@@ -17,6 +17,6 @@ export const parts = z.object({
     .optional()
     .openapi({
       description:
-        "The part of which the node has only the first `size` bytes, or null. Absent below feature level 6, where nodes take no fragments.",
+        "The part of which the node has only the first `size` bytes, or null.",
     }),
 });

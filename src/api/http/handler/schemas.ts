@@ -99,7 +99,7 @@ const offline = z
   });
 const edit = editSchema.meta({
   description:
-    "The item is an edit of a device, and names the values that it removes or replaces. It needs `edits`, `seen` and feature level 5.",
+    "The item is an edit of a device, and names the values that it removes or replaces. It needs `edits` and `seen`.",
 });
 const putItem = z.strictObject({
   action: z.literal("put"),

@@ -20,7 +20,7 @@ const claimOf = (id: string): Op[] => [{ path: [id], slot: { op: "enable" } }];
 
 /** A best-effort lock on a key, which lets nodes take turns with the help of any majority. A node writes its claim to a majority, and then
  *  reads the claims of a majority: if two nodes claim at once, at least one sees the other. The younger claim yields, as in the one-bit
- *  algorithm of Burns and Lamport. Claims are records, so nodes of earlier versions count towards these majorities.
+ *  algorithm of Burns and Lamport.
  *
  *  A node that stalls may lose its claim without knowing. So claims only make collisions rare, and the caller must still detect them. */
 export class Claims {

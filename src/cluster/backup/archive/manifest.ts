@@ -11,7 +11,7 @@ export const FORMAT: Manifest["format"] = 2;
 
 /** One backup: its files, and the state of the cluster when it was made. A reader drops fields that it doesn't know. */
 export interface Manifest {
-  /** Format 2 has `runs`, and is written from feature level 5 on. */
+  /** Format 2 has `runs`. Clusters below feature level 5 wrote format 1. */
   readonly format: (typeof FORMATS)[number];
   readonly cluster: { readonly id: string; readonly name: string };
   /** Which replica's data this is: `everywhere`, or a shard such as `eu.7`. */

@@ -18,7 +18,7 @@ export type SendRequest = (
   headers?: Record<string, string>,
 ) => Promise<Response>;
 
-/** Names the record for which a chunk is offered, as `bucket/key` with the key percent-encoded. Nodes of earlier releases ignore it. */
+/** Names the record for which a chunk is offered, as `bucket/key` with the key percent-encoded. */
 export const RECORD_HEADER = "starling-record";
 
 /** A record that refers to chunks. */

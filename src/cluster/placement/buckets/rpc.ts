@@ -17,7 +17,7 @@ import {
 const CALLS = {
   /** The bytes of buckets in these shards, or null for a shard that the node doesn't serve. The response has the buckets with a quota that
    *  were counted, and those in `count`, which are counted now if needed. `marks` has a hash of the last report that the caller got for
-   *  each shard; if that report is still current, the list may be empty. Earlier versions ignore `marks`. */
+   *  each shard; if that report is still current, the list may be empty. */
   bytes: {
     request: z.object({
       shards: z.array(count).max(SHARDS_MAX),

@@ -65,18 +65,18 @@ export const CALLS = {
   ),
   /** `chunksIn`: the shard that has the chunks of these records. */
   strays: call({ ...ofShard, records, ended, chunksIn: count.optional() }, nothing),
-  /** Null if the node has no intact copy of the chunk. Exists from feature level 4 on, like `chunks-held`. */
+  /** Null if the node has no intact copy of the chunk. */
   chunk: call({ shard: count, name: z.string().regex(BLOB_NAME) }, bytes.nullable()),
   /** Returns once the node has all chunks that the bucket's records refer to in these shards. */
   "chunks-held": call({ bucket: text, shards: z.array(count) }, nothing),
-  /** A table of runs with the vectors that the node has sent in this short form. From feature level 5 on. */
+  /** A table of runs with the vectors that the node has sent in this short form. */
   runs: call({ shard: count, short: bytes, partitions: z.array(count) }, z.array(bytes)),
   ping: call({}, nothing),
   progress: call(
     { bucket: text },
     z.object({ done: count, total: count.nullable(), lastRoundMs: count.nullable(), waitsFor: text.nullable() }),
   ),
-  /** The buckets that a member has in one generation of a home. From feature level 4 on, like `resharding`. */
+  /** The buckets that a member has in one generation of a home. */
   buckets: call({ home: text, withReceipts: z.boolean() }, z.array(text)),
   /** What the leader's resharding waits for. */
   resharding: call({}, z.string().nullable()),

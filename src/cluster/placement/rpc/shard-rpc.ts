@@ -25,7 +25,7 @@ const LEARN_MS = 1_000;
 const KIND = "shard";
 const UNREACHABLE = "unreachable";
 const NOT_READY = "not-ready";
-/** All holders have lost the shard. A caller of an earlier release treats this like any other refusal. */
+/** All holders have lost the shard. */
 const LOST = "lost";
 
 const requestHead = z.object({
@@ -34,7 +34,7 @@ const requestHead = z.object({
   /** The versions of the caller's table (core/metadata/homes.ts). */
   version: count,
   mapVersion: count,
-  /** True if only a holder that is fit may take the request. Holders of earlier releases check only that they are ready. */
+  /** True if only a holder that is fit may take the request. */
   needsReady: z.boolean(),
   head: z.unknown(),
 });

@@ -72,8 +72,7 @@ export class OtherHolders {
     });
   }
 
-  /** Lets the holders fetch a snapshot from this node, although it is not a holder. Holders that run earlier releases
-   *  refuse the offer. */
+  /** Lets the holders fetch a snapshot from this node, although it is not a holder. */
   offerSnapshot(): void {
     if (this.#isOffering) return;
     this.#isOffering = true;

@@ -35,7 +35,7 @@ export interface FeedSource {
   readonly node: string;
   /** Resolves with the reason when the feed has ended. Never rejects. */
   readonly ended: Promise<string>;
-  /** The holder responds with a `reached` message. Needs feature level 4. */
+  /** The holder responds with a `reached` message. */
   barrier(barrier: Barrier): void;
   end(reason?: string): void;
 }

@@ -20,7 +20,7 @@ const statementSchema = z.object({
   params: sqlValues,
   /** The buckets of tables that the caller may read as a whole. */
   buckets: z.array(z.string()).readonly(),
-  /** The buckets of which the caller may read only some keys. Earlier versions ignore this field, and return no rows of these buckets. */
+  /** The buckets of which the caller may read only some keys. */
   parts: z.array(z.object({ bucket: z.string(), ranges: rangesSchema })).default([]),
   bound: boundSchema.optional(),
 });
