@@ -53,12 +53,12 @@ export { weighBatch } from "./records/batch-weight.ts";
 export { mustBeTogether } from "./records/colocation.ts";
 export { DEVICE } from "./records/device-marks.ts";
 export { editSchema, editsSchema } from "./records/edits/schemas.ts";
-export { seenTermsOf } from "./records/legacy-offline/batch.ts";
 export { LOCKS_BUCKET } from "./records/locks.ts";
 export { createByMajority } from "./records/majority-create.ts";
 export { type ProgramRecords, runProgram } from "./records/program.ts";
 export type { Read } from "./records/read.ts";
 export type { SeenClaim } from "./records/seen.ts";
+export { seenTermsOf } from "./records/seen-batch.ts";
 export {
   applyUpdates,
   type Change as RecordChange,

@@ -30,8 +30,9 @@ import { weighBatch } from "./batch-weight.ts";
 import { BATCH_CODEC, type PartResult } from "./codecs.ts";
 import { mustBeTogether } from "./colocation.ts";
 import { checkEditBatch, isEditBatch, runEditBatch } from "./edits/batch.ts";
-import { checkSeenBatch, runSeenBatch, seenTermsOf } from "./legacy-offline/batch.ts";
+import { runBatchWithoutNames } from "./legacy-offline/batch.ts";
 import { joinSpreads } from "./receipts.ts";
+import { checkSeenBatch, runSeenBatch, seenTermsOf } from "./seen-batch.ts";
 
 // Scatter-gather for batches: each replica gets its items, and their results are put back in order. A batch that has only data without a
 // home is one part, with nothing to join.
@@ -83,6 +84,8 @@ async function runCharged(local: LocalShard, context: Context, part: BatchPart):
 function runPart(local: LocalShard, context: Context, part: BatchPart): Promise<BatchOutcome> {
   if (isEditBatch(part)) return runEditBatch(local, context, part);
   const terms = seenTermsOf(part);
+  if (terms && (terms.mark || part.items.some((item) => "offline" in item)))
+    return runBatchWithoutNames(local, context, part, terms);
   return terms ? runSeenBatch(local, context, part, terms) : runBatch(local, context, part);
 }
 

@@ -31,6 +31,7 @@ import {
   vectorOf,
   withoutUndone,
 } from "../seen.ts";
+import { checkSeenBatch } from "../seen-batch.ts";
 import type { OfflineItem } from "./checks.ts";
 import { countingApart, withDatedResets } from "./counts.ts";
 import { offlineRequest, sharedSums } from "./items.ts";
@@ -39,26 +40,7 @@ import { byRevision, knownAfter } from "./revisions.ts";
 
 // Atomic batches of a device's edits, with a change feed token as causal context. The device follows the feed, so results have no values.
 
-/** The terms of a batch from a writer that follows the change feed; null for any other batch. */
-export function seenTermsOf({ items, terms = {} }: Batch): SeenTerms | null {
-  const hasTerms = Object.values(terms).some((value) => value !== undefined);
-  return hasTerms || items.some((item) => "offline" in item) ? terms : null;
-}
-
-/** Throws InputError unless the batch is atomic, writes to one bucket, and has one write per key. */
-export function checkSeenBatch({ isAtomic, items }: Batch, { seen }: SeenTerms): void {
-  const refusal = (rule: string): InputError =>
-    new InputError("bad-item", `a batch with seen, mark, late or offline ${rule}`);
-  if (seen === undefined) throw refusal('names a token of changes in seen, or "" if its writer saw nothing');
-  if (!isAtomic) throw refusal("needs ?atomic");
-  if (new Set(items.map(({ bucket }) => bucket)).size !== 1) throw refusal("writes to one bucket");
-  if (items.some(({ action }) => action === "get")) throw refusal("has no gets");
-  // The second item would not have seen the first one.
-  if (new Set(items.map(({ key }) => key)).size < items.length)
-    throw refusal("has each key once: put the operations of one record into one item");
-}
-
-export async function runSeenBatch(
+export async function runBatchWithoutNames(
   local: LocalShard,
   context: Context,
   batch: Batch,
