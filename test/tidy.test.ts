@@ -5,7 +5,7 @@ import { LINE_TYPES, TYPE_NAMES } from "../crdt/type-names.ts";
 import { POLICIES, POLICY_NAMES } from "../src/core/conflicts/policy-names.ts";
 import { SETTING_NAMES } from "../src/runtime/config/settings.ts";
 import { KINDS } from "./sim/workload.ts";
-import { brokenCitations, FORWARDING, INTERNALS, missingFiles } from "./tidy/citations.ts";
+import { brokenCitations, INTERNALS, missingFiles } from "./tidy/citations.ts";
 import { uncalledMethods } from "./tidy/database-methods.ts";
 import { BORROWED, LONELY, LONG_FUNCTIONS, UNTESTED_METRICS } from "./tidy/exceptions.ts";
 import { inCycles, layerOf, wrongImports } from "./tidy/layers.ts";
@@ -243,7 +243,8 @@ describe("what comments and pages cite is there", () => {
     expect(planted("/** Kept (no-such.md). */")).toEqual(["src/a.ts: no-such.md"]);
     expect(planted(`// Kept (${INTERNALS}, No\n// such part).`)).toEqual([`src/a.ts: ${INTERNALS}, No such part`]);
     expect(planted(`f(); // ${unknown}`)).toEqual([`src/a.ts: ${unknown}`]);
-    expect(planted(`fail("see ${FORWARDING[0]}");`)).toEqual([`src/a.ts: ${FORWARDING[0]}`]);
+    const page = `docs/${"no-such"}.md`;
+    expect(planted(`fail("see ${page}");`)).toEqual([`src/a.ts: ${page}`]);
   });
 });
 
@@ -274,15 +275,12 @@ describe("a newcomer can enter the manual", () => {
 
   it("the index lists each page", () => {
     const index = byPath.get("docs/README.md") as Source;
-    const known = [index.path, ...FORWARDING, ...linksOf(index).map(({ file }) => file)];
+    const known = [index.path, ...linksOf(index).map(({ file }) => file)];
     expect(tree.map(({ path }) => path).filter((path) => /^docs\/.*\.md$/.test(path) && !known.includes(path))).toEqual(
       [],
     );
   });
 
-  it("the pages that released programs name are there", () => {
-    expect(FORWARDING.filter((path) => !byPath.has(path))).toEqual([]);
-  });
 });
 
 describe("lists that are written several times name the same", () => {

@@ -24,9 +24,9 @@ const away = mkdtempSync(join(tmpdir(), "starling-package-"));
 const started: ChildProcess[] = [];
 let tarball = "";
 
-/** What `starlingdb/…` could name in the releases before 0.2.0. */
+/** What `starlingdb/…` can name by the manual of 0.2.0. */
 const RELEASED_EXPORTS = [
-  ...["package.json", "crdt", "gossip", "gossip/machine"],
+  ...["package.json", "gossip", "gossip/machine"],
   ...["client", "client/preload", "client/query", "client/react", "client/offline"],
   ...["legacy", "react", "select", "sign-out", "sqlite", "storage", "test-kit"].map((name) => `client/offline/${name}`),
 ];

@@ -107,7 +107,7 @@ async function writeApart(nodes: Nodes, level: number): Promise<Record<string, u
   await nodes.ok("eu", "/v1/kv/b/gone", json("PUT", 1));
   await nodes.ok("eu", "/v1/kv/moving/k", json("PUT", "before"));
   if (level >= 2) {
-    await nodes.ok("eu", "/v1/kv/b/session?ttl=1h&w=all", json("PUT", "ada"));
+    await nodes.ok("eu", "/v1/ops/b/session?ttl=1h&w=all", op({ op: "increment", by: 1 }));
     await nodes.untilOk("eu", "/v1/ops/b/stock?w=all", op({ op: "bound", value: 100, min: 0 }, "stock"));
     // This gets `us` a share of the stock.
     await nodes.untilOk("us", "/v1/ops/b/stock?w=all", op({ op: "decrement", by: 1 }, "first"));
@@ -129,13 +129,13 @@ async function writeApart(nodes: Nodes, level: number): Promise<Record<string, u
     if (level < 2) continue;
     await nodes.ok(node, "/v1/ops/b/visits", VISIT);
     await nodes.ok(node, "/v1/ops/b/stock", SALE);
-    await nodes.ok(node, `/v1/ops/b/session?ttl=${ttl}`, json("POST", { ops: [] }));
+    await nodes.ok(node, `/v1/ops/b/session?ttl=${ttl}`, op({ op: "increment", by: 1 }));
   }
   // The move can't end while a holder is cut off.
   if (level >= 3) await nodes.untilOk("eu", "/v1/buckets/moving/move", json("POST", { to: "near" }));
   expect((await nodes.ask("eu", "/v1/kv/b/us")).status).toBe(404);
   const always = { "b/gone": null, "b/eu": "eu", "b/us": "us", "b/both": "us", "moving/k": "before" };
-  return level < 2 ? { ...always, "b/visits": 2 } : { ...always, "b/visits": 12, "b/stock": 97, "b/session": "ada" };
+  return level < 2 ? { ...always, "b/visits": 2 } : { ...always, "b/visits": 12, "b/stock": 97, "b/session": 3 };
 }
 
 async function expectValues(nodes: Nodes, at: readonly Node[], expected: Record<string, unknown>): Promise<void> {

@@ -13,12 +13,9 @@ const CITED = new RegExp(`(${PAGE.source})(?:, ([A-Z][^();:.]*))?`, "g");
 /** A page of the manual by its path from the root, as messages and scripts name it. */
 const PRINTED = /(?<![\w/.-])docs\/[\w/-]+\.md\b/g;
 
-/** Released programs print the paths of these pages, which only lead on to the present ones. */
-export const FORWARDING: readonly string[] = ["alarms", "gossip", "security"].map((name) => `docs/${name}.md`);
-
 /** Pages, headings and invariants that comments, messages and scripts name, and that are not there. */
 export function brokenCitations(tree: readonly Source[]): string[] {
-  const present = tree.filter(({ path }) => path.endsWith(".md") && !FORWARDING.includes(path));
+  const present = tree.filter(({ path }) => path.endsWith(".md"));
   const pages = new Map(present.map((page) => [page.path, headingsOf(page)]));
   const invariants = new Set(tree.find(({ path }) => path === INTERNALS)?.text.match(/(?<=^\| )I\d+(?= \|)/gm));
   return tree.flatMap((file) => {

@@ -30,8 +30,3 @@ export const fieldRuleSchema = z.strictObject({
     .refine(isWellFormed, "must be text"),
 });
 export type FieldRule = z.infer<typeof fieldRuleSchema>;
-
-/** True if the grant has conditions on fields, or one of the verbs `create`, `update` and `delete`. */
-export function checksWrites(grant: object): boolean {
-  return "fields" in grant || ("verb" in grant && isEffect(String(grant.verb)));
-}

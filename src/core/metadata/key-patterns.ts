@@ -29,10 +29,6 @@ export function partsOfPattern(pattern: string): string[] {
   return pattern.split(CLAIM);
 }
 
-export function namesSets({ keyPattern }: { readonly keyPattern?: string }): boolean {
-  return keyPattern !== undefined && setSegmentsOf(keyPattern).length > 0;
-}
-
 export function claimsOfPattern(pattern: string): string[] {
   return partsOfPattern(pattern).filter((_, at) => at % 2 === 1);
 }

@@ -18,16 +18,12 @@ const UNCHECKED_FORMATS: ReadonlySet<unknown> = new Set([
   ...["ipvanynetwork", "name-email", "multi-host-uri", "json-string", "fraction", "color", "regex"],
 ]);
 
-/** Deletes these annotations from a parsed schema, since Ajv would refuse them. Returns the location of each. */
-export function removeAnnotations(root: unknown): string[] {
-  const places: string[] = [];
-  for (const [place, schema] of subschemasOf(root))
-    for (const keyword of Object.keys(schema)) {
-      if (!(keyword === "format" ? hasUncheckedFormat(schema) : KEYWORD.test(keyword))) continue;
-      Reflect.deleteProperty(schema, keyword);
-      places.push(`${place}/${keyword}`);
-    }
-  return places;
+/** Deletes these annotations from a parsed schema, since Ajv would refuse them. */
+export function removeAnnotations(root: unknown): void {
+  for (const [, schema] of subschemasOf(root))
+    for (const keyword of Object.keys(schema))
+      if (keyword === "format" ? hasUncheckedFormat(schema) : KEYWORD.test(keyword))
+        Reflect.deleteProperty(schema, keyword);
 }
 
 /** Beside a pattern, any other name is taken as that pattern's label. */

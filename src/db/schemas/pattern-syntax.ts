@@ -33,12 +33,6 @@ export function parsePattern(source: string): Term {
   return new Parser(strict).choice(0);
 }
 
-/** True if the pattern is valid with the flag `u` as it is, and has no lookaround. */
-export function isPlainPattern(source: string): boolean {
-  return syntaxErrorIn(source) === null && !/\(\?<?[=!]/.test(source.replace(CLASS_OR_ESCAPE, "x"));
-}
-
-const CLASS_OR_ESCAPE = /\[(?:[^\\\]]|\\.)*\]|\\./gs;
 /** Its group is set for an escape of a Unicode property, such as `\p{L}`. */
 export const ESCAPE: RegExp = /(\\[pP]\{[^}]*\})|\\./gs;
 

@@ -33,7 +33,7 @@ export const FIELDS: Readonly<Record<keyof ControlState, Field>> = {
   limits: field("limits of callers"),
   bucketKeys: field("keys of encrypted buckets"),
   keyReleases: field("how far the keys of dropped buckets have expired"),
-  foldsSinceMs: field("the time of the upgrade to feature level 5"),
+  foldsSinceMs: field("the time since which counters fold"),
   defaultKey: field("the encryption of all new buckets"),
   homes: field("homes"),
   pins: field("the homes of buckets that have moved"),
