@@ -7,6 +7,7 @@ import type { Env } from "../../../runtime/env/env.ts";
 import { type Channel, ChannelRefused, type Message } from "../../../runtime/transport/channels.ts";
 import { count, parseBody, text } from "../../../runtime/transport/frames.ts";
 import { LinkError } from "../../../runtime/transport/link.ts";
+import { whyClosed } from "../../control-plane/base-level.ts";
 import { holdersOf, type Shard } from "../shard-map.ts";
 import type { HeldShard } from "../shards/held-shard.ts";
 import { lossText } from "../shards/held-shard.ts";
@@ -110,6 +111,9 @@ export class ShardRpc {
   /** Finds a holder that is fit, else one that serves. Rejects with Unavailable `no-holder`, with Moved, and with NoAnswer. */
   async call(shard: Shard, request: ShardRpcRequest): Promise<ReachedHolder> {
     const { env, plane } = this.#options;
+    // A holder that still runs an old release would accept the request.
+    const why = whyClosed(plane.state);
+    if (why !== null) throw new Unavailable("not-serving", why);
     const { except = [] } = request;
     const mapVersion = plane.state?.sharding?.mapVersion;
     const untilMs = env.clock.monotonicMs() + WAIT_MS;
