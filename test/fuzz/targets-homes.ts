@@ -8,6 +8,7 @@ import type { ControlState } from "../../src/core/metadata/state.ts";
 import { validateHomes } from "../../src/core/metadata/state-machine.ts";
 import { viewOf } from "../../src/core/metadata/view.ts";
 import { present } from "../../src/kernel/assert.ts";
+import { BASE_LEVEL } from "../../src/kernel/features.ts";
 import { seededRng } from "../../src/kernel/rng.ts";
 import { Cluster, FOUNDING, foundersOf, nodeNamed, START_MS, sha256 } from "../core/metadata/cluster.ts";
 import { claim, type Target } from "./target.ts";
@@ -64,7 +65,7 @@ function lived(): readonly Moment[] {
   if (moments) return moments;
   const nodes = ["eu", "eu", "eu", "us"].map((region, i) => ({
     ...nodeNamed(`n${i + 1}`, region),
-    protocol: { min: 1, max: 3 },
+    protocol: { min: 1, max: BASE_LEVEL },
   }));
   const cluster = new Cluster().ok("init", { ...FOUNDING, founders: foundersOf(...nodes) });
   const env = { clock: { wallMs: () => START_MS, monotonicMs: () => 0 }, rng: seededRng(1) };

@@ -26,6 +26,7 @@ const hello = {
   epoch: 0,
   features: ["a"],
 };
+const welcome = { node: "n", region: "eu", protocol: 1, vectors: [], runs: bytes };
 const row = { bucket: "b", key: "k", body: bytes };
 /** What a request's or a response's body may be; the frame's id chooses. */
 const INSIDE: readonly Kind[] = [
@@ -40,7 +41,10 @@ const INSIDE: readonly Kind[] = [
   { schema: bodies.SNAPSHOT_READ.request, body: { id: 1, offset: 512 } },
   { schema: bodies.SNAPSHOT_READ.response, body: { rows: [row, row] } },
   { schema: bodies.SNAPSHOT_CLOSE.request, body: { id: 1 } },
-  { schema: bodies.VECTORS.response, body: { vectors: [bytes] } },
+  { schema: bodies.RUNS_PAGE.request, body: { digests: bytes, fromMs: 1 } },
+  { schema: bodies.RUNS_PAGE.response, body: { page: bytes, nextMs: null } },
+  { schema: bodies.SHORT_VECTORS.request, body: { partitions: [0, 63], withFloors: true } },
+  { schema: bodies.SHORT_VECTORS.response, body: { vectors: bytes, floors: bytes, levelled: true } },
   {
     schema: bodies.CONDITION.request,
     body: {
@@ -60,15 +64,13 @@ const INSIDE: readonly Kind[] = [
     { kind: "start", vectors: bytes, sums: bytes },
     { kind: "same" },
     { kind: "hashes", hashes: bytes },
-    { kind: "want-vectors", partitions: [0, 63] },
-    { kind: "vectors", items: [{ partition: 1, vector: bytes, floor: bytes }] },
     { kind: "want-sums", partition: 1, level: 0, index: 0 },
     { kind: "sums", partition: 1, level: 1, index: 15, sums: bytes },
   ].map((body) => ({ schema: bodies.SYNC.request, body })),
 ];
 const OUTSIDE = new Map<number, Kind>([
   [FRAME.hello, { schema: frames.helloBody, body: hello }],
-  [FRAME.welcome, { schema: frames.welcomeBody, body: { node: "n", region: "eu", protocol: 1, vectors: [bytes] } }],
+  [FRAME.welcome, { schema: frames.welcomeBody, body: welcome }],
   [FRAME.pong, { schema: frames.pongBody, body: { wallMs: 1_900_000_000_000 } }],
   [FRAME.refuse, { schema: frames.refuseBody, body: { reason: "no" } }],
   [FRAME.request, { schema: frames.requestBody, body: { id: 0, op: "entries", body: null } }],
@@ -127,7 +129,7 @@ function accepts({ type, body }: frames.Frame): boolean {
   const found = checkBody(outside.schema, body);
   if (!found || (type !== FRAME.request && type !== FRAME.response)) return found !== undefined;
   const { id, body: inner } = found.parsed as { id: number; body: unknown };
-  return checkBody(INSIDE[id % INSIDE.length]?.schema ?? bodies.VECTORS.request, inner) !== undefined;
+  return checkBody(INSIDE[id % INSIDE.length]?.schema ?? bodies.REPAIR.request, inner) !== undefined;
 }
 
 function parseFrames(input: Uint8Array): boolean {

@@ -25,9 +25,8 @@ const sha256 = (bytes: Uint8Array): Uint8Array => new Uint8Array(createHash("sha
 const SALT = new Uint8Array(16).fill(7);
 /** Those of a replica whose vectors match no summary. It issues none either. */
 const summaries: ContextSummaries = {
-  areInUse: false,
   ofPartition: () => {
-    throw new Error("summaries are not in use");
+    throw new Error("these tokens have no summaries");
   },
   inPartition: () => "differs",
 };

@@ -2,7 +2,6 @@ import { isDeepStrictEqual } from "node:util";
 import { CommandReader, type Words } from "../../src/api/redis/command-reader.ts";
 import { globOf } from "../../src/api/redis/glob.ts";
 import { ReplyError } from "../../src/api/redis/replies.ts";
-import { hasFeature } from "../../src/kernel/features.ts";
 import { type Rng, seededRng } from "../../src/kernel/rng.ts";
 import type { Env } from "../../src/runtime/env/env.ts";
 import { ONE_NODE } from "../api/redis/cluster.ts";
@@ -93,10 +92,7 @@ async function started(): Promise<NonNullable<typeof running>> {
     ...ONE_NODE,
     config: (base) => ({ ...base, settings: settingsOf({ "redis.bind": `${base.client.bind.host}:${PORT}` }) }),
   });
-  await c.kernel.run(async () => {
-    await founded(c);
-    await c.until(() => hasFeature(c.replica("eu").owners, "valueIds"), 60_000, "level 5");
-  });
+  await c.kernel.run(() => founded(c));
   return { c, client: c.kernel.makeEnv({ name: "client", region: "eu" }).env };
 }
 

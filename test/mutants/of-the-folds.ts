@@ -62,6 +62,5 @@ export const ofTheFolds: readonly Mutant[] = [
   schedule("fold-right-after-move", rule(/during a move/), ["lastMoveMsOf(past, bucket), ", ""]),
   schedule("fold-right-after-upgrade", rule(/after an upgrade/), ["past.foldsSinceMs ?? 0", "0"]),
   schedule("fold-forgets-removed-members", rule(/after an upgrade/), [" + removed)", " + 0 * removed)"]),
-  schedule("fold-below-level-five", nodes(/below feature level 5/), ['!hasFeature(owners, "folds")', "false"]),
   inFile("src/replica/gc/ignored-counts.ts")("ignored-in-silence", TWINS, ["ignoredIn(row).filter(hasCounts)", "[]"]),
 ];

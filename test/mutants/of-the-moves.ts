@@ -42,7 +42,7 @@ export const ofTheMoves: readonly Mutant[] = [
   ]),
   inFile("src/cluster/placement/migration/watermarks.ts")(
     "watermark-over-a-later-table",
-    byVectors(/level 4 survives/),
+    byVectors(/saved without a table/),
     ["const table = isDifference ? present", "const table = isDifference || this.#table ? present"],
   ),
   inFile("src/cluster/backup/archive/chain.ts")(

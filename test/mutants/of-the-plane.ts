@@ -13,6 +13,9 @@ const plane = inFile("src/cluster/control-plane/control-plane.ts");
 const steward = inFile("src/cluster/control-plane/autopilot-runner.ts");
 const forming = inFile("src/cluster/control-plane/group-completeness.ts");
 const ownership = inFile("src/cluster/control-plane/ownership.ts");
+const opening = inFile("src/cluster/control-plane/base-level.ts");
+const shards = inFile("src/cluster/placement/shards/shards.ts");
+const shardRpc = inFile("src/cluster/placement/rpc/shard-rpc.ts");
 const machine = inFile("src/core/metadata/state-machine.ts");
 const plausible = inFile("src/cluster/raft-driver/message-validation.ts");
 const host = inFile("src/cluster/raft-driver/host.ts");
@@ -124,5 +127,17 @@ export const ofThePlane: readonly Mutant[] = [
   links("plane-hears-other-incarnations", by("hostile", /of another incarnation/), [
     "if (epoch !== ownEpoch)",
     "if (epoch < 0 * ownEpoch)",
+  ]),
+  opening("opening-goes-beyond-the-base-level", by("base-level", /and no further/), [
+    "featureLevel: BASE_LEVEL,",
+    "featureLevel: BASE_LEVEL + 1,",
+  ]),
+  shards("opening-does-not-wait-with-shards", by("base-level", /serves and changes no data/), [
+    " || isBelowBaseLevel(state)",
+    "",
+  ]),
+  shardRpc("opening-forwards-to-an-old-holder", by("base-level", /serves and changes no data/), [
+    'if (why !== null) throw new Unavailable("not-serving", why);',
+    "",
   ]),
 ];

@@ -53,8 +53,8 @@ const ofRequests: readonly Mutant[] = [
     ["(dot) => hasAllHeard(place.partition, dot)", "(dot) => hasAllHeard(place.partition, dot) || true"],
   ),
   inFile("src/db/records/derived-write.ts")("promise-patch-ignores-its-name", drawn(1818), [
-    "const idempotencyKey = owners.mayNoteDuplicates",
-    "const idempotencyKey = !owners.mayNoteDuplicates",
+    "const idempotencyKey = local.idempotency.keyOf(",
+    "const idempotencyKey = undefined && local.idempotency.keyOf(",
   ]),
 ];
 

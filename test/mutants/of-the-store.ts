@@ -36,10 +36,6 @@ export const ofTheStore: readonly Mutant[] = [
     "[...(await segmentNames(folder)), DISCARD_NAME]",
     "await segmentNames(folder)",
   ]),
-  behind("store-goes-on-under-the-earlier-version", by(/segments of f0dddec/), [
-    "await this.#raiseVersion();",
-    "void 0;",
-  ]),
   writer("store-lets-earlier-versions-in", by(/raises the schema version/), [
     "needsLog: position !== null",
     "needsLog: false",

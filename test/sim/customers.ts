@@ -101,10 +101,9 @@ export class Customers {
 
   async prepare(nowMs: number): Promise<void> {
     if (this.#all.length === 0) return;
-    // Requests have names, and records have ends, as soon as all members can read them.
     const isReady = (name: string): boolean => {
-      const { owners, readiness } = this.#cluster.replica(name);
-      return owners.featureLevel >= 2 && readiness.check().ready;
+      const running = this.#cluster.member(name).running;
+      return Boolean(running?.plane.state && running.replica.readiness.check().ready);
     };
     await this.#cluster.until(() => this.#cluster.names.every(isReady), PREPARE_MS, "all nodes answer");
     for (const asker of this.#askers) asker.untilMs = nowMs + PREPARE_MS;

@@ -2,7 +2,6 @@ import { holdersOf } from "../../src/cluster/placement/shard-map.ts";
 import type { Step } from "../../src/core/metadata/holder-commands.ts";
 import type { Holders } from "../../src/core/metadata/homes.ts";
 import type { Move } from "../../src/core/metadata/moves.ts";
-import { hasFeature } from "../../src/kernel/features.ts";
 import { type Rng, shuffle } from "../../src/kernel/rng.ts";
 import type { SimCluster } from "./cluster.ts";
 import { hasDamage } from "./disk-faults.ts";
@@ -37,8 +36,6 @@ export class HolderTrouble {
     if (this.#replicas.shards.length === 0) return;
     const replica = pick(this.#replicas.shards, this.#rng);
     const state = this.#cluster.member(name).running?.plane.state;
-    // Before an upgrade to this feature, a holder that has left can bring deleted counts back, as the manual says.
-    if (!hasFeature(state, "formerHolders")) return;
     const holders = state && holdersOf(state, replica.shard);
     const step = holders && this.#draw(replica, holders);
     if (!step) return;

@@ -83,7 +83,7 @@ export async function setHomeUnchecked(c: SimCluster, region: string, prefix: st
   await settled(c);
 }
 
-/** Makes a home as nodes do below feature level 4: the secret hash chooses its shards. */
+/** Makes a home as nodes did below feature level 4: the secret hash chooses its shards. */
 export async function setSecretHome(c: SimCluster, home: string, settings: HomeSettings): Promise<void> {
   const holders = initialPlacement(newestState(c), settings);
   const wish = { kind: "set-home", home, settings, holders, by: "tester", reason: null, ifVersion: null } as const;

@@ -37,7 +37,7 @@ function pastSeq(run: number, partition: number, isBehind = false): number {
   return 1_000 + ((run + 7 * partition) % 1_000) - (isBehind && run % 100 === 50 ? 1 : 0);
 }
 
-/** The image with these runs in its packed vectors, as at feature level 5. */
+/** The image with these runs in its packed vectors. */
 export function withPackedPast(image: StoreImage, { runs, layout, isBehind }: Past, folder: string): StoreImage {
   const partitions = 2 ** layout.partitionBits;
   const stored = { ...image, vectors: [...image.vectors.values()], floors: [...image.floors.values()] };

@@ -72,7 +72,7 @@ export class Persons implements Customer {
         await cluster.kernel.sleep(200);
       }
     await this.#crews.prepare();
-    // A short run may end before the first change. Below feature level 4 some rules are refused.
+    // A short run may end before the first change.
     await this.#setRules();
   }
 

@@ -1,7 +1,6 @@
 import { type IdempotencyKey, NoBounds, OutOfBounds, type SlotOp } from "../../crdt/index.ts";
 import { project } from "../../src/core/conflicts/projection.ts";
 import { InputError, present } from "../../src/kernel/assert.ts";
-import { levelWith } from "../../src/kernel/features.ts";
 import { type Rng, seededRng } from "../../src/kernel/rng.ts";
 import { type ClientWrite, Unavailable, type WriteResult } from "../../src/replica/api.ts";
 import type { StoreImage } from "../../src/storage/memory/store.ts";
@@ -53,7 +52,6 @@ class Market extends ReplicaCluster {
   constructor(seed: number, names: readonly string[], rng: Rng) {
     super(seed, names, { syncIntervalMs: 1_000 });
     this.tuning = { layout: { partitionBits: 0, leafBits: 1 }, heartbeatMs: 2_000 };
-    this.featureLevel = levelWith("stockOpening");
     this.#names = names;
     this.#rng = rng;
   }

@@ -2,7 +2,6 @@ import type { Dot, IdempotencyKey, Row, SlotOp } from "../../crdt/index.ts";
 import { OutOfBounds } from "../../crdt/index.ts";
 import { project } from "../../src/core/conflicts/projection.ts";
 import { InputError, present } from "../../src/kernel/assert.ts";
-import { levelWith } from "../../src/kernel/features.ts";
 import { type Rng, seededRng } from "../../src/kernel/rng.ts";
 import { Unavailable } from "../../src/replica/api.ts";
 import type { StoreImage } from "../../src/storage/memory/store.ts";
@@ -63,12 +62,6 @@ class Sale extends ReplicaCluster {
     this.#rng = rng;
     this.#first = 20 + rng.below(60);
     this.#faults = FAULTS.filter((fault) => rng.below(fault === "cut" ? 8 : 3) < (fault === "cut" ? 7 : 1));
-  }
-
-  override async start(...args: Parameters<ReplicaCluster["start"]>): ReturnType<ReplicaCluster["start"]> {
-    const member = await super.start(...args);
-    member.replica.owners.agree(levelWith("duplicates"));
-    return member;
   }
 
   async go(): Promise<void> {

@@ -1,5 +1,4 @@
 import { toHex } from "../../src/kernel/bytes.ts";
-import type { Tuning } from "../../src/replica/wiring.ts";
 import type { Stream } from "../../src/runtime/env/env.ts";
 import { FRAME, FrameReader } from "../../src/runtime/transport/frames.ts";
 import { SimCluster } from "../sim/cluster.ts";
@@ -17,10 +16,9 @@ export interface Sent {
   readonly hex: string;
 }
 
-export async function recordPeerFrames(tuning: Tuning = {}): Promise<Sent[]> {
+export async function recordPeerFrames(): Promise<Sent[]> {
   const cluster = new SimCluster({
     seed: 1,
-    tuning: () => tuning,
     // Logs are cut soon, so that a node with an empty disk needs copies.
     config: (config) => ({ ...config, replication: { ...config.replication, historyMs: 15_000 } }),
   });

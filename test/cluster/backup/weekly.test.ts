@@ -6,6 +6,7 @@ import type { WithTable } from "../../../src/cluster/backup/archive/runs.ts";
 import { makeBackup } from "../../../src/cluster/backup/create/backup.ts";
 import { present } from "../../../src/kernel/assert.ts";
 import { utf8 } from "../../../src/kernel/bytes.ts";
+import { BASE_LEVEL } from "../../../src/kernel/features.ts";
 import { readableOf } from "../../../src/replica/encryption/envelope.ts";
 import { realNode } from "../../api/http/real-node.ts";
 import { makeTestEnv } from "../../api/http/test-env.ts";
@@ -31,7 +32,7 @@ async function scene() {
       circumstances: () => ({
         cluster: { id: "birds-1", name: "birds" },
         node: "eu",
-        featureLevel: 3,
+        featureLevel: BASE_LEVEL,
         bucketKeys: [],
       }),
       isWhole: () => true,

@@ -4,11 +4,12 @@ import { apply, UNFOUNDED } from "../../../src/core/metadata/apply.ts";
 import { decodeState, encodeState } from "../../../src/core/metadata/codec.ts";
 import { FOLLOWERS_MAX } from "../../../src/core/metadata/followers.ts";
 import type { ControlState } from "../../../src/core/metadata/state.ts";
+import { BASE_LEVEL } from "../../../src/kernel/features.ts";
 import { FULL_STATE } from "../../core/metadata/kinds-and-events/full-state.ts";
 import { askToFollow, joinFollower } from "../../sim/followers.ts";
 import { EDGE, withFollower } from "./kit.ts";
 
-it("a follower needs feature level 4, and a cluster takes 512", () => {
+it("a cluster accepts up to 512 followers", () => {
   const env = { clock: { wallMs: () => 1 }, rng: { below: () => 1 } } as never;
   const said = { by: "ada", reason: null, ifVersion: null, cluster: "birds", replaces: false };
   const follower = { id: "new", region: "eu" };
@@ -17,15 +18,14 @@ it("a follower needs feature level 4, and a cluster takes 512", () => {
     0,
     env,
   );
-  const applied = (featureLevel: number, count: number) => {
+  const applied = (count: number) => {
     const followers = new Map(
       Array.from({ length: count }, (_, i) => [`f${i}`, { id: `f${i}`, region: "af", joinedAtMs: 1, version: 1 }]),
     );
-    return apply({ ...UNFOUNDED, state: { ...FULL_STATE, featureLevel, followers } }, 100, command);
+    return apply({ ...UNFOUNDED, state: { ...FULL_STATE, featureLevel: BASE_LEVEL, followers } }, 100, command);
   };
-  expect(applied(3, 0).result).toMatchObject({ slug: "level-not-final" });
-  expect(applied(4, FOLLOWERS_MAX).result).toMatchObject({ slug: "table-full" });
-  const full = applied(4, FOLLOWERS_MAX - 1).control.state as ControlState;
+  expect(applied(FOLLOWERS_MAX).result).toMatchObject({ slug: "table-full" });
+  const full = applied(FOLLOWERS_MAX - 1).control.state as ControlState;
   expect(decodeState(encodeState(full)).followers.size).toBe(512);
 });
 

@@ -12,7 +12,8 @@ import type { Env } from "../../../src/runtime/env/env.ts";
 import type { SimCluster } from "../../sim/cluster.ts";
 import { heldAt, holdersNow, sendJson, setHome, settled, takeSteps } from "../../sim/homes.ts";
 import { moved } from "../../sim/moves.ts";
-import { del, ops, put } from "../../sim/scenarios/kit.ts";
+import { recordedEntries } from "../../sim/old-formats/recorded.ts";
+import { del, everywhere, ops, put } from "../../sim/scenarios/kit.ts";
 import {
   all,
   archiveIn,
@@ -278,19 +279,14 @@ describe("the data that backups make", () => {
       { eu: 1, us: 1 },
       async (c) => {
         await backUpNow(c, "eu1");
-        c.cutRegion("us");
-        for (const node of c.names) {
-          c.replica(node).owners.agree(2);
-          await ops(c, node, "visits", [{ op: "increment", by: 1 }], "", { "idempotency-key": "once" });
-        }
-        c.heal();
+        await c.replica("eu1").receive(recordedEntries("repeated-increment.txt"));
         await c.converged();
+        expect(await everywhere(c, "visits")).toEqual([1, 1]);
         await backUpNow(c, "eu1");
         const restorer = new Restorer(c);
         const plan = await restorer.restoring.plan(archiveIn(c, "eu"), NEWEST);
-        const atLevel2 = { ...plan, newest: { ...plan.newest, featureLevel: 2 } };
         for (const node of c.names)
-          expect(await digestAt(node, atLevel2, restorer), node).toBe(c.replica("eu1").status().digest);
+          expect(await digestAt(node, plan, restorer), node).toBe(c.replica("eu1").status().digest);
       },
       { everyMs: HOUR_MS },
     ));

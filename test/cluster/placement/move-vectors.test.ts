@@ -1,10 +1,11 @@
 import { expect, it } from "vitest";
-import { ActorIndex, VersionVector } from "../../../crdt/index.ts";
+import { ActorIndex, encodeDifference, VersionVector } from "../../../crdt/index.ts";
 import { VectorCodec } from "../../../src/cluster/placement/migration/vector-codec.ts";
 import { CutoverWatermarks } from "../../../src/cluster/placement/migration/watermarks.ts";
 import { EVERYWHERE } from "../../../src/cluster/placement/shard-map.ts";
 import type { ControlState } from "../../../src/core/metadata/state.ts";
 import { present } from "../../../src/kernel/assert.ts";
+import { toBase64 } from "../../../src/kernel/bytes.ts";
 import { Unavailable } from "../../../src/replica/api.ts";
 import { pastRuns } from "../../sim/past-runs.ts";
 
@@ -12,7 +13,7 @@ import { pastRuns } from "../../sim/past-runs.ts";
 
 const RUNS = pastRuns(["a", "b"], 100);
 const EARLY = present(RUNS[3], "there are many");
-const state = { featureLevel: 5, members: new Map(), moves: new Map() } as unknown as ControlState;
+const state = { members: new Map(), moves: new Map() } as unknown as ControlState;
 
 /** Two partitions. They differ between calls only in the seq of an early run in the second one. */
 const vectorsWith = (seq: number): VersionVector[] =>
@@ -51,15 +52,22 @@ it("a move waits if the sender no longer has the vectors that it has sent", asyn
   await expect(receiver.decode(EVERYWHERE.number, sent)).rejects.toThrow(Unavailable);
 });
 
-it.each([4, 5])(
-  "a watermark of feature level %i survives a late entry, a restart and a later table",
-  async (featureLevel) => {
-    const remembered = new Map<string, string>();
-    const remember = async (name: string, value: string): Promise<boolean> => Boolean(remembered.set(name, value));
-    const startWith = (seq: number): CutoverWatermarks =>
-      new CutoverWatermarks({ remembered, remember }, { actors: new ActorIndex(), vectors: () => vectorsWith(seq) });
-    await startWith(7).keep({ ...state, featureLevel }, 1, vectorsWith(0));
-    await startWith(8).prepare(state);
-    expect(entriesOf(startWith(9).of(1))).toEqual(entriesOf(vectorsWith(0)));
-  },
-);
+/** Starts the watermarks of a replica that has saved these notes. */
+function startWith(remembered: Map<string, string>, seq: number): CutoverWatermarks {
+  const remember = async (name: string, value: string): Promise<boolean> => Boolean(remembered.set(name, value));
+  return new CutoverWatermarks({ remembered, remember }, { actors: new ActorIndex(), vectors: () => vectorsWith(seq) });
+}
+
+it("a watermark survives a late entry and a restart", async () => {
+  const remembered = new Map<string, string>();
+  await startWith(remembered, 7).keep(state, 1, vectorsWith(0));
+  await startWith(remembered, 8).prepare();
+  expect(entriesOf(startWith(remembered, 9).of(1))).toEqual(entriesOf(vectorsWith(0)));
+});
+
+it("a watermark that was saved without a table, as below feature level 5, survives a later table", async () => {
+  const whole = vectorsWith(0).map((vector) => toBase64(encodeDifference(vector, new VersionVector())));
+  const remembered = new Map([["moves.stopped", JSON.stringify([[1, whole]])]]);
+  await startWith(remembered, 8).prepare();
+  expect(entriesOf(startWith(remembered, 9).of(1))).toEqual(entriesOf(vectorsWith(0)));
+});

@@ -7,10 +7,10 @@ import { configFor } from "../../../src/cluster/backup/restore/restorer.ts";
 import { present } from "../../../src/kernel/assert.ts";
 import { parseRegion, startOfActor } from "../../../src/kernel/ids.ts";
 import { startNode } from "../../../src/node/node.ts";
-import { stayAtLevelFour } from "../../db/exact/kit.ts";
 import type { SimCluster } from "../../sim/cluster.ts";
 import { holdersNow, newestState, sendJson, setHome, settled } from "../../sim/homes.ts";
 import { moved, storedIn } from "../../sim/moves.ts";
+import { recorded, recordedEntries } from "../../sim/old-formats/recorded.ts";
 import { get, put, said } from "../../sim/scenarios/kit.ts";
 import { TrafficCounter } from "../../sim/traffic.ts";
 import { age } from "./aged-kit.ts";
@@ -179,15 +179,14 @@ describe("in an old cluster", () => {
     }));
 });
 
-it("a chain of backups continues from format 1 in format 2", () => {
-  const finalize = stayAtLevelFour();
-  return withBackups(1, { eu: 1 }, async (c) => {
+it("a chain of backups continues from format 1 in format 2", () =>
+  withBackups(1, { eu: 1 }, async (c) => {
     const restorer = new Restorer(c);
-    await put(c, "eu1", "k", 1);
-    await backUpNow(c, "eu1");
-    const before = present(await archiveIn(c, "eu").newest(), "it was just made");
-    finalize();
+    await c.replica("eu1").receive(recordedEntries("backed-up-write.txt"));
     await c.stop("eu1");
+    const files = recorded("backup-format-1.txt").map(({ name, bytes }) => [name, { bytes, changedMs: 0 }] as const);
+    c.kernel.places.set("/eu", new Map(files));
+    const before = present(await archiveIn(c, "eu").newest(), "it is recorded");
     await c.startAll(60_000);
     await put(c, "eu1", "k", 2);
     await backUpNow(c, "eu1");
@@ -202,5 +201,4 @@ it("a chain of backups continues from format 1 in format 2", () => {
     );
     const plan = await restorer.restoring.plan(archive, NEWEST, { region: "eu" });
     expect(await restorer.digestOf(plan)).toBe(c.replica("eu1").status().digest);
-  });
-});
+  }));

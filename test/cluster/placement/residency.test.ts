@@ -1,7 +1,6 @@
 import { describe, expect, it } from "vitest";
 import type { SimCluster } from "../../sim/cluster.ts";
 import { foldersAt, founded, nodesIn, runningAt, setHome, settled } from "../../sim/homes.ts";
-import { replicateAtLevel } from "../../sim/level-three.ts";
 import { everywhere, get, json, ops, put } from "../../sim/scenarios/kit.ts";
 import { inCluster } from "../control-plane/clusters.ts";
 
@@ -97,20 +96,15 @@ describe("a bucket in a home", () => {
       expect((await session("eu2", "GET", "/v1/kv/b/k?r=session&timeoutMs=20000", token)).status).toBe(200);
     }));
 
-  it.each([
-    [4, 400, expect.stringContaining("another home")],
-    [5, 204, ""],
-  ])("answers a context from before it had this home, at feature level %i, with %i", (level, status, text) => {
-    replicateAtLevel(level);
-    return inCluster(7, async (c) => {
+  it("accepts a context from before it had this home", () =>
+    inCluster(7, async (c) => {
       await founded(c);
       const context =
         (await c.request("eu", { method: "GET", path: "/v1/kv/b/k" })).headers.get("starling-context") ?? "";
       await setHome(c, "eu", EU);
       const response = await put(c, "us", "k", 1, "", { "starling-context": context });
-      expect([response.status, await response.text()]).toEqual([status, text]);
-    });
-  });
+      expect([response.status, await response.text()]).toEqual([204, ""]);
+    }));
 
   it("is refused by the data that every node holds, whichever way a write takes there", () =>
     withHome(8, {}, async (c) => {

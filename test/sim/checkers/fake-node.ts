@@ -86,7 +86,6 @@ export class FakeNode {
   state: PartitionState = emptyPartition();
   row: Row = { cells: new Map(), stubs: new Map() };
   pos = 0;
-  featureLevel = 1;
 
   constructor(scene: Scene, name: string) {
     this.#scene = scene;
@@ -105,7 +104,7 @@ export class FakeNode {
 
   /** Plans, applies and commits a write. `spoil` changes what its disk is told. */
   async write(ops: readonly Op[], tag: string, spoil: Spoil = {}): Promise<Entry> {
-    const { adds, removes } = planWrite(this.row, ops, "blind", this.actor, this.featureLevel);
+    const { adds, removes } = planWrite(this.row, ops, "blind", this.actor);
     const stamp = { hlc: { ms: this.#scene.nowMs, counter: 0 }, author: "ann", reason: tag, suspect: false };
     const first = this.state.vector.seq(this.actor) + 1;
     const entry: Entry = { actor: this.actor, first, ...KEY, adds, removes, stamp };
@@ -164,7 +163,7 @@ export class FakeNode {
   /** The same in two steps: first the row, then the vector. */
   async adoptByLeaf(from: FakeNode, spoil: Spoil = {}): Promise<void> {
     const { vector } = from.state;
-    const settings = snapshotCheckpoint(PARTITION, { ...this.state, ahead: new Map([[0, vector.copy()]]) }, "inside");
+    const settings = snapshotCheckpoint(PARTITION, { ...this.state, ahead: new Map([[0, vector.copy()]]) }, "beside");
     const rows = [{ ...KEY, slot: 0, body: encodeRow(from.row), conflict: false }];
     const first = commitOf({ rows, settings });
     await this.commit(spoil.commit?.(first) ?? first);

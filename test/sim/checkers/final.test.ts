@@ -1,6 +1,5 @@
 import { describe, expect, it } from "vitest";
 import { type Entry, encodeElement, type Op, VersionVector } from "../../../crdt/index.ts";
-import { levelWith } from "../../../src/kernel/features.ts";
 import { Histogram } from "../../../src/kernel/histogram.ts";
 import { makeActorId, parseNodeId } from "../../../src/kernel/ids.ts";
 import type { ReplicaStatus } from "../../../src/replica/api.ts";
@@ -171,15 +170,13 @@ describe("the checkers of final states reject", () => {
 });
 
 describe("the value of a counter that was reset", () => {
-  const DEPENDENT = levelWith("dependentResets");
   const increment: Op = { path: [], slot: { op: "increment", by: 4n } };
   const reset: Op = { path: [], slot: { op: "reset" } };
 
   /** The values that the checker accepts after an increment, a reset at eu, and these concurrent writes at us. */
-  async function accepted(featureLevel: number, concurrent: readonly Op[]): Promise<unknown[]> {
+  async function accepted(concurrent: readonly Op[]): Promise<unknown[]> {
     const { scene, eu, us } = await level([]);
     const write = async (node: FakeNode, op: Op): Promise<Entry> => {
-      node.featureLevel = featureLevel;
       const entry = await node.write([op], `${scene.history.writes.length}`);
       scene.acknowledged(node, entry, { ops: [op] });
       return entry;
@@ -195,19 +192,15 @@ describe("the value of a counter that was reset", () => {
   }
 
   it("is 0", async () => {
-    expect(await accepted(DEPENDENT, [])).toEqual([0]);
+    expect(await accepted([])).toEqual([0]);
   });
 
   it("is absent after a concurrent delete", async () => {
-    expect(await accepted(DEPENDENT, [removeAll])).toEqual([null]);
-  });
-
-  it("is 0 after a concurrent delete at an earlier feature level", async () => {
-    expect(await accepted(DEPENDENT - 1, [removeAll])).toEqual([0]);
+    expect(await accepted([removeAll])).toEqual([null]);
   });
 
   it("is the increment that follows a concurrent delete", async () => {
-    expect(await accepted(DEPENDENT, [removeAll, increment])).toEqual([4]);
+    expect(await accepted([removeAll, increment])).toEqual([4]);
   });
 });
 

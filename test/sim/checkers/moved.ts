@@ -9,7 +9,7 @@ import type { Written } from "./disk-state.ts";
 import { updateOf } from "./documents.ts";
 import type { FinalNode } from "./final.ts";
 import { type History, keyId, type Seen, type Violations, type WriteAttempt } from "./history.ts";
-import { collects, dependentResetsOf, levelOf } from "./naive.ts";
+import { collects, dependentResetsOf } from "./naive.ts";
 import { checkShown, exactAmong, sawBy } from "./values.ts";
 
 /** The time for which a bucket lives in one home. */
@@ -133,7 +133,7 @@ export class Moved {
         namesCounts: attempt.context?.namesCounts,
         dependentResets: dependentResetsOf(write),
       };
-      twin.record({ id, actor, key: "", ops: attempt.ops, here, saw, featureLevel: levelOf(write), ...removal });
+      twin.record({ id, actor, key: "", ops: attempt.ops, here, saw, ...removal });
     }
     return twin.show("", new Set([...ids].flatMap(([write, id]) => (isKept(write) ? [id] : []))));
   }

@@ -9,7 +9,7 @@ import { keepsDocument, updateOf } from "./documents.ts";
 import type { History, Violations, WriteAttempt } from "./history.ts";
 import { keyId } from "./history.ts";
 import type { Ledger } from "./ledger.ts";
-import { changesNothing, collects, levelOf, removesOf, sameSet, shownAmong, without } from "./naive.ts";
+import { changesNothing, collects, removesOf, sameSet, shownAmong, without } from "./naive.ts";
 import { withoutRemovals } from "./reads.ts";
 
 /** Each attempt against the entry that came of it: acknowledged means durable before, and names exactly what it may;
@@ -65,7 +65,7 @@ function checkEntry(attempt: WriteAttempt, written: Written, ledger: Ledger, vio
   const stored = ledger.liveOf(here);
   const live = shownAmong(stored);
   const saw = dots && withCopies(dots, live, ledger.byKey.get(keyId(entry)) ?? []);
-  const expected = removesOf(attempt.ops, live, saw, entry.actor, levelOf(written));
+  const expected = removesOf(attempt.ops, live, saw, entry.actor);
   // A tombstone may replace another one. A context that names counts removes them under any dot; the twin checks which ones.
   const isNamedOtherwise = (dot: DotKey, cell: Cell): boolean =>
     !expected?.has(dot) && (isTombstone(cell) || (attempt.context?.namesCounts === true && isOfCounter(cell.content)));

@@ -1,5 +1,4 @@
 import { present } from "../../../src/kernel/assert.ts";
-import { LEVEL_KNOWN } from "../../../src/kernel/features.ts";
 import type { Config } from "../../../src/runtime/config/types.ts";
 import { inCluster, startOne } from "../../cluster/control-plane/clusters.ts";
 import type { SimCluster, WholeImage } from "../cluster.ts";
@@ -202,8 +201,6 @@ export async function run(schedule: Schedule, cases: readonly Case[]): Promise<R
   let snapshots = 0;
   const steps = async (c: SimCluster): Promise<void> => {
     await founded(c);
-    const isNewest = (name: string): boolean => c.replica(name).owners.featureLevel === LEVEL_KNOWN;
-    await c.until(() => NAMES.every(isNewest), 60_000, "the newest feature level");
     await create(c, all);
     const image = c.wholeImage(schedule.names[0] ?? "");
     snapshots = 0;

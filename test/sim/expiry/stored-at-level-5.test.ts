@@ -1,27 +1,20 @@
-import { afterAll, beforeAll, expect, it, vi } from "vitest";
-import { decodeCommand, encodeCommand } from "../../../src/core/metadata/codec.ts";
-import { ControlMachine } from "../../../src/core/metadata/state-machine.ts";
-import { hasFeature } from "../../../src/kernel/features.ts";
+import { beforeAll, expect, it } from "vitest";
 import { engineOf } from "../../../src/replica/documents/engines.ts";
+import { LAYOUT } from "../../../src/replica/replica.ts";
 import { connect, withRedis } from "../../api/redis/cluster.ts";
 import type { SimCluster } from "../cluster.ts";
-import { newestState, sendJson, setHome } from "../homes.ts";
+import { sendJson, setHome } from "../homes.ts";
 import { moved } from "../moves.ts";
+import { recordedEntries } from "../old-formats/recorded.ts";
 
-// Records that were written at feature level 5 expire at the same times after the upgrade to level 6.
+// Feature level 5 stored TTLs by dots. Such records still expire at their times, also beside today's writes.
 
-beforeAll(async () => {
-  await engineOf("yjs");
-  // The cluster is founded by nodes that know level 5.
-  const { apply } = ControlMachine.prototype;
-  vi.spyOn(ControlMachine.prototype, "apply").mockImplementation(function (this: ControlMachine, entry) {
-    const command = entry.index === 1 ? decodeCommand(entry.bytes) : null;
-    if (command?.kind !== "init") return apply.call(this, entry);
-    const founders = command.founders.map((founder) => ({ ...founder, protocol: { min: 1, max: 5 } }));
-    return apply.call(this, { ...entry, bytes: encodeCommand({ ...command, founders }) });
-  });
-});
-afterAll(() => void vi.restoreAllMocks());
+beforeAll(() => engineOf("yjs"));
+
+/** Second 0 of the recording, by the simulator's clock. */
+const ZERO_MS = -8_000;
+/** The recorded entries are numbered for one partition. */
+const tuning = () => ({ layout: { ...LAYOUT, partitionBits: 0 } });
 
 /** Writes are Redis commands, in which `K` is the key, or the names below. `@40` makes a write's TTL end at second 40. */
 const HTTP_OPS: Readonly<Record<string, readonly object[]>> = {
@@ -34,6 +27,7 @@ const HTTP_OPS: Readonly<Record<string, readonly object[]>> = {
   field: [{ op: "update", field: "f", ops: [{ op: "assign", value: "x" }] }],
 };
 
+/** `first` and `apart` describe the entries in old-formats/ttls-by-dots.txt. Only `later` is run. */
 interface Story {
   /** At `eu`, from second 0. */
   readonly first?: string;
@@ -46,7 +40,7 @@ interface Story {
 /** The seconds at which all records are read. TTLs end between them. */
 const READ_AT = [35, 45, 55, 65];
 
-/** What release ac4463c shows at each of those seconds. */
+/** What nodes at level 5 showed at each of those seconds. */
 const STORED: Readonly<Record<string, readonly [Story, string]>> = {
   register: [{ first: "SET K a PX @40" }, "a | - | - | -"],
   "register, extended": [{ first: "SET K a PX @3; ttl @50" }, "a | a | - | -"],
@@ -105,31 +99,24 @@ const CHANGED: Readonly<Record<string, readonly [Story, string]>> = {
   "one TTL for concurrent values": [{ apart: ["increment @40", "INCRBY K 7"], later: "ttl @50" }, "8 | 8 | - | -"],
 };
 
-const STORIES = Object.entries({ ...STORED, ...CHANGED }).map(([name, [story, expected]], at) => ({
+const STORIES = Object.entries({ ...STORED, ...CHANGED }).map(([name, [story, expected]]) => ({
   name,
-  key: `k${at}`,
+  key: name.replaceAll(/\W+/g, "-"),
   expected,
   ...story,
 }));
 type Told = (typeof STORIES)[number];
 
-/** Runs each story's writes at this node. */
-async function writeAll(
-  c: SimCluster,
-  node: string,
-  zeroMs: number,
-  writesOf: (story: Told) => string | undefined,
-): Promise<void> {
+async function writeLater(c: SimCluster, node: string): Promise<void> {
   const redis = await connect(c, node);
   const write = async (key: string, line: string): Promise<void> => {
     const msUntil = (_: string, second: string): string =>
-      String(Math.round(zeroMs + 1_000 * Number(second) - c.kernel.nowMs));
+      String(Math.round(ZERO_MS + 1_000 * Number(second) - c.kernel.nowMs));
     const words = line
       .replace(" K", ` ${key}`)
       .replace(/@(\d+)/, msUntil)
       .split(" ");
     const [name = "", ttlMs] = words;
-    if (name === "wait") return c.kernel.sleep(2_000);
     if (/^[A-Z]/.test(name)) return expect(String(await redis.send(words)), line).not.toMatch(/^-/);
     const asText = {
       method: "PUT",
@@ -143,7 +130,7 @@ async function writeAll(
     expect(response.ok, `${line}: ${await response.text()}`).toBe(true);
   };
   const tell = async (story: Told): Promise<void> => {
-    for (const line of writesOf(story)?.split("; ").filter(Boolean) ?? []) await write(story.key, line);
+    for (const line of story.later?.split("; ") ?? []) await write(story.key, line);
   };
   await Promise.all(STORIES.map(tell));
 }
@@ -153,12 +140,6 @@ async function shown(c: SimCluster, node: string, { key, first }: Told): Promise
   const response = await c.request(node, { method: "GET", path });
   const text = await response.text();
   return response.status === 404 ? "-" : text;
-}
-
-async function finalize(c: SimCluster): Promise<void> {
-  const response = await sendJson(c, "eu", "POST", "/cluster/upgrade/finalize", { level: 6 });
-  expect(response.status, await response.text()).toBe(200);
-  await c.until(() => c.names.every((node) => hasFeature(c.replica(node).owners, "lifetimes")), 10_000, "level 6");
 }
 
 async function restart(c: SimCluster): Promise<void> {
@@ -172,29 +153,20 @@ async function move(c: SimCluster): Promise<void> {
 }
 
 it.each([
-  ["without an upgrade", []],
-  ["after the upgrade", [finalize]],
-  ["after the upgrade and a restart", [finalize, restart]],
-  ["after the upgrade and a move", [finalize, move]],
-])("records of level 5 expire at their times %s", (_, events) =>
-  withRedis(async (c) => {
-    expect(newestState(c).featureLevel).toBe(5);
-    const zeroMs = c.kernel.nowMs;
+  ["where they are", []],
+  ["after a restart", [restart]],
+  ["after a move", [move]],
+])("records of level 5 expire at their times %s", (_, events) => {
+  const run = async (c: SimCluster): Promise<void> => {
     const untilSecond = (second: number): Promise<void> => {
-      expect(c.kernel.nowMs).toBeLessThan(zeroMs + 1_000 * second);
-      return c.kernel.sleep(zeroMs + 1_000 * second - c.kernel.nowMs);
+      expect(c.kernel.nowMs).toBeLessThan(ZERO_MS + 1_000 * second);
+      return c.kernel.sleep(ZERO_MS + 1_000 * second - c.kernel.nowMs);
     };
-    await writeAll(c, "eu", zeroMs, ({ first }) => first);
-    await untilSecond(4);
-    c.cutRegion("us");
-    await writeAll(c, "eu", zeroMs, ({ apart }) => apart?.[0]);
-    await writeAll(c, "us", zeroMs, ({ apart }) => apart?.[1]);
-    c.heal();
+    await c.replica("eu").receive(recordedEntries("ttls-by-dots.txt"));
     await c.converged();
-    await untilSecond(12);
     for (const event of events) await event(c);
     await untilSecond(33);
-    await writeAll(c, "ap", zeroMs, ({ later }) => later);
+    await writeLater(c, "ap");
 
     const timelines = c.names.flatMap((node) => STORIES.map((story) => ({ node, story, values: [] as string[] })));
     for (const second of READ_AT) {
@@ -204,5 +176,6 @@ it.each([
     expect(timelines.map(({ node, story, values }) => `${node}, ${story.name}: ${values.join(" | ")}`)).toEqual(
       timelines.map(({ node, story }) => `${node}, ${story.name}: ${story.expected}`),
     );
-  }),
-);
+  };
+  return withRedis(run, {}, { tuning });
+});

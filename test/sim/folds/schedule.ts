@@ -11,7 +11,6 @@ import {
   type Row,
 } from "../../../crdt/index.ts";
 import { InputError, present } from "../../../src/kernel/assert.ts";
-import { levelWith } from "../../../src/kernel/features.ts";
 import { type ClientWrite, Unavailable } from "../../../src/replica/api.ts";
 import type { StoreImage } from "../../../src/storage/memory/image.ts";
 import { type Member, ReplicaCluster, write } from "../../replica/cluster.ts";
@@ -46,7 +45,6 @@ class Schedule {
     this.#state = Math.imul(seed, 0x9e3779b1);
     this.#nodes = ["eu", "us", "ap"].slice(0, 2 + this.#below(2));
     this.#cluster = new ReplicaCluster(seed, this.#nodes);
-    this.#cluster.featureLevel = levelWith("folds");
     this.#cluster.envOf = (env) => ({
       ...env,
       log: heardLog(env.log, ({ event, fields }) => {

@@ -22,7 +22,7 @@ async function restart(c: SimCluster, node: string): Promise<void> {
   await c.stop(node);
   await startOne(c, node);
   await c.until(
-    () => c.replica(node).readiness.check().ready && c.replica(node).owners.featureLevel > 1,
+    () => c.replica(node).readiness.check().ready && c.member(node).running?.plane.state !== null,
     60_000,
     "it is ready",
   );

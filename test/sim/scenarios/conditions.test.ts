@@ -58,7 +58,6 @@ async function failing(c: SimCluster, tags: ReadonlyMap<string, string>): Promis
 function scenario(run: (c: SimCluster) => Promise<void>, options: Omit<SimClusterOptions, "seed"> = {}) {
   const ready = async (c: SimCluster): Promise<void> => {
     await allReady(c);
-    await c.until(() => c.names.every((node) => c.replica(node).owners.mayNoteDuplicates), 60_000, "feature level 3");
     await run(c);
   };
   return () => inCluster(3, ready, options);

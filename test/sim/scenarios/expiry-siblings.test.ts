@@ -24,7 +24,6 @@ it("a value that expired behind a cut stays away beside a value that another wri
 it("a reader of changes is told when the sibling that shows expires, and copies of one request expire together", () =>
   inCluster(5, async (c) => {
     await allReady(c);
-    await c.until(() => c.names.every((node) => c.replica(node).owners.mayNoteDuplicates), 60_000, "feature level 3");
     const repeat = (node: string) => put(c, node, "order", 1, "?ttl=30s", { "idempotency-key": "order" });
     c.cutRegion("us");
     await put(c, "eu", "code", "long", "?ttl=1h");

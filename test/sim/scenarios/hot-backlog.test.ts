@@ -30,11 +30,6 @@ it.each([
   const c = new SimCluster({ seed: 1, nodes: [...WRITERS, "away"].map((name) => ({ name, region: "eu" })) });
   return c.kernel.run(async () => {
     await founded(c);
-    await c.until(
-      () => c.names.every((node) => c.replica(node).owners.mayNoteDuplicates),
-      60_000,
-      "the level is final",
-    );
     await c.stop("away");
     const traffic = new TrafficCounter(c.kernel.links);
     for (let at = 0; at < WRITES; at++)

@@ -1,7 +1,6 @@
 import { expect, it } from "vitest";
 import { inCluster, startOne } from "../../cluster/control-plane/clusters.ts";
-import type { SimCluster } from "../cluster.ts";
-import { replicateAtLevelThree } from "../level-three.ts";
+import { type SimCluster, THREE_REGIONS } from "../cluster.ts";
 import { withRealLayout } from "../real-layout.ts";
 import { allReady, get, ops } from "./kit.ts";
 
@@ -47,7 +46,6 @@ it("keeps the life that a member has extended, also after many lives in which an
 
 /** The statuses of eight lives at eu, which reaches us only through ap. */
 async function largeLivesRoundCut(c: SimCluster): Promise<number[]> {
-  await allReady(c);
   c.kernel.cut("eu", "us");
   // Few of these fill the room.
   const large = Array.from({ length: 100 }, (_, i) => `${i} ${"x".repeat(900)}`);
@@ -62,14 +60,20 @@ async function largeLivesRoundCut(c: SimCluster): Promise<number[]> {
 
 it("needs no room for lives while the watermarks of a member come through others", () =>
   inCluster(9, async (c) => {
+    await allReady(c);
     expect(new Set(await largeLivesRoundCut(c))).toEqual(new Set([200]));
   }));
 
-it("without watermarks, refuses one more life while a member gets them through others, until a node that hears all has made room", () =>
-  inCluster(9, async (c) => {
-    replicateAtLevelThree();
-    expect(await largeLivesRoundCut(c)).toEqual([200, 200, 200, 200, 200, 200, 503, 503]);
-    expect((await add(c, "ap", "room", "1s")).status).toBe(200);
-    await c.kernel.sleep(2_000);
-    expect((await add(c, "eu", "again", "1s")).status).toBe(200);
-  }));
+it("while a member is down and another one is reached only through others, refuses one more lifetime until a third node has made room", () =>
+  inCluster(
+    9,
+    async (c) => {
+      await allReady(c);
+      c.crash("sa");
+      expect(await largeLivesRoundCut(c)).toEqual([200, 200, 200, 200, 200, 200, 503, 503]);
+      expect((await add(c, "ap", "room", "1s")).status).toBe(200);
+      await c.kernel.sleep(2_000);
+      expect((await add(c, "eu", "again", "1s")).status).toBe(200);
+    },
+    { nodes: [...THREE_REGIONS, { name: "sa", region: "sa" }] },
+  ));

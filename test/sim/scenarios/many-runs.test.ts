@@ -73,7 +73,6 @@ it(`after ${NEWCOMERS.length} replaced ids and ${RESTARTS} restarts with a membe
   for (const name of NEWCOMERS) c.member(name).hasLeft = true;
   return c.kernel.run(async () => {
     await founded(c);
-    await c.until(() => c.replica("eu").summaries.areInUse, 60_000, "level 5");
     const wallMs = Math.floor(present(c.member("eu").node, "it runs").env.clock.wallMs());
     await agreed(c, "eu", tokenWish(c, NEWCOMERS.length, wallMs));
     let runs = 0;

@@ -1,8 +1,7 @@
 import { describe, expect, it } from "vitest";
-import { type Entry, encodeEntry, VersionVector } from "../../../crdt/index.ts";
+import { type Entry, encodeEntry } from "../../../crdt/index.ts";
 import { partitionOfKey } from "../../../src/db/local-shard.ts";
-import { feedToken, openFeedToken, shortFeedToken } from "../../../src/db/tokens/feed-token.ts";
-import { MAX_TOKEN_CHARS, Tokens } from "../../../src/db/tokens/tokens.ts";
+import { MAX_TOKEN_CHARS } from "../../../src/db/tokens/tokens.ts";
 import { makeActorId, parseNodeId } from "../../../src/kernel/ids.ts";
 import { sha256 } from "../../../src/runtime/env/real/env.ts";
 import { SimCluster } from "../cluster.ts";
@@ -70,7 +69,6 @@ function withWriters(run: (c: SimCluster, others: Others) => Promise<void>): Pro
   });
   return c.kernel.run(async () => {
     await founded(c);
-    await c.until(() => c.names.every((name) => c.replica(name).owners.featureLevel >= 4), 60_000, "level 4");
     await c.kernel.sleep(2_000);
     await run(c, new Others(c));
   });
@@ -132,20 +130,6 @@ describe("a reader of changes, with 45 writers", () => {
       );
       expect([await get(c, "us", "seen"), await get(c, "us", "changed")]).toEqual([404, "new"]);
     }));
-});
-
-it("a feed token fits whatever the number of writers", () => {
-  const tokens = new Tokens({ sha256, salt: new Uint8Array(16), clusterId: "c" });
-  const scope = { bucket: "b", prefix: "" };
-  const writersIn = (writers: number): number | undefined => {
-    const actors = Array.from({ length: writers }, (_, i) => makeActorId(parseNodeId(`n-${i}`), 1e12, i));
-    const vector = new VersionVector(actors.map((actor) => [actor, 2_000_000]));
-    const seen = Array.from({ length: 64 }, (_, partition) => ({ partition, vector }));
-    const place = { reached: { seen, ahead: [], endsMs: 1e12, latestMs: 0 }, policies: 1 };
-    if (writers <= 128) expect(feedToken(tokens, scope, place)).toBeNull();
-    return openFeedToken(tokens, scope, shortFeedToken(tokens, scope, place) ?? "").sums?.dots.size;
-  };
-  expect([128, 500, 2_000].map(writersIn)).toEqual([128, 500, 1]);
 });
 
 describe("a session, with 45 writers and a member that is down", () => {

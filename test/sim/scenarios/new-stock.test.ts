@@ -1,5 +1,4 @@
 import { describe, expect, it } from "vitest";
-import { hasFeature } from "../../../src/kernel/features.ts";
 import { SimCluster } from "../cluster.ts";
 import { sendJson } from "../homes.ts";
 import { allReady, del, everywhere, ops, said } from "./kit.ts";
@@ -36,11 +35,6 @@ function inShop(story: (shop: Shop) => Promise<void>): Promise<void> {
   const shop = new Shop({ seed: 96 });
   return shop.kernel.run(async () => {
     await allReady(shop);
-    await shop.until(
-      () => shop.names.every((name) => hasFeature(shop.replica(name).owners, "stockOpening")),
-      60_000,
-      "level 6",
-    );
     await story(shop);
   });
 }

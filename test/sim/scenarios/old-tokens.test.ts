@@ -22,7 +22,6 @@ function whileAway(run: (c: SimCluster) => Promise<void>, before?: (c: SimCluste
   const c = new SimCluster({ seed: 1 });
   return c.kernel.run(async () => {
     await founded(c);
-    await c.until(() => c.names.every((name) => c.replica(name).summaries.areInUse), 60_000, "level 5");
     await before?.(c);
     for (const name of c.names) await c.stop(name);
     for (const name of UP) {

@@ -8,7 +8,6 @@ it("a write replicates, although an earlier request was refused by a full disk a
   const cluster = new SimCluster({ seed: 1, nodes });
   await cluster.kernel.run(async () => {
     await allReady(cluster);
-    await cluster.until(() => cluster.replica("eu").owners.mayNoteDuplicates, 120_000, "feature level 3");
     const image = cluster.wholeImage("us");
     const { disk } = present(cluster.member("eu").node, "eu runs");
     disk.isFull = true;

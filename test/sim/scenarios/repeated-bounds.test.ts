@@ -151,10 +151,8 @@ it.each([
   });
 });
 
-it("a delivery counts once if a node accepts its retry before it knows the feature level, and then loses its disk", async () => {
+it("a delivery is applied once if a node accepts its retry, and then loses its disk", async () => {
   const cluster = await duringCut(async (c) => {
-    // A node whose agreed state is from before an upgrade can receive the counter before the newer state.
-    c.member("us").running?.replica.owners.agree(2);
     for (const node of ["eu", "us"])
       expect((await ops(c, node, "tickets", [{ op: "increment", by: 5 }], "", named)).status).toBe(200);
     await c.kernel.sleep(1_000);

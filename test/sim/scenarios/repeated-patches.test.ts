@@ -1,10 +1,10 @@
 import { expect, it } from "vitest";
-import { FEATURES } from "../../../src/kernel/features.ts";
 import type { Config } from "../../../src/runtime/config/types.ts";
 import { inCluster, startOne } from "../../cluster/control-plane/clusters.ts";
 import type { SimCluster } from "../cluster.ts";
 import { founded, nodesIn, setHome } from "../homes.ts";
 import { moved, setApart } from "../moves.ts";
+import { recordedEntries } from "../old-formats/recorded.ts";
 import { del, everywhere, ops, put } from "./kit.ts";
 
 // Several nodes accept one merge patch with its idempotency key, while they can't reach each other.
@@ -23,17 +23,13 @@ async function valuesAt(c: SimCluster, node: string, key: string): Promise<strin
 
 const name = [{ op: "update", field: "name", ops: [{ op: "assign", value: "Ada" }] }];
 
-it.each([
-  { level: FEATURES.valueDigests - 1, register: { a: 1, b: 1 } },
-  { level: FEATURES.valueDigests, register: 404 },
-])("a delete applies to the duplicate of a patch (level $level)", ({ level, register }) =>
+it("a delete applies to the duplicate of a patch", () =>
   inCluster(1, async (c) => {
     await founded(c);
     for (const key of ["flat", "nested"]) await ops(c, "eu", key, name, "?w=all");
     await put(c, "eu", "register", { a: 1 }, "?w=all");
     c.cutRegion("us");
     for (const node of ["eu", "us"]) {
-      c.replica(node).owners.featureLevel = level;
       await patch(c, node, "flat", { phone: "555", tags: [{ a: 1 }], fax: null });
       await patch(c, node, "nested", { address: { city: "Oslo" } });
       await patch(c, node, "register", { b: 1 });
@@ -42,10 +38,9 @@ it.each([
     c.heal();
     await c.converged();
     expect(await everywhere(c, "flat")).toEqual([404, 404, 404]);
-    expect(await everywhere(c, "register")).toEqual([register, register, register]);
-    if (register === 404) expect(await everywhere(c, "nested")).toEqual([404, 404, 404]);
-  }),
-);
+    expect(await everywhere(c, "register")).toEqual([404, 404, 404]);
+    expect(await everywhere(c, "nested")).toEqual([404, 404, 404]);
+  }));
 
 it("a patch that removes a field applies to the duplicate of the patch that set it", () =>
   inCluster(4, async (c) => {
@@ -74,12 +69,11 @@ it.each([
       await founded(c);
       for (const key of ["kept", "deleted"]) await put(c, "eu", key, { a: 1 }, "?w=all");
       for (const node of c.names) c.cutRegion(node);
-      for (const key of ["kept", "deleted", "mixed"]) await put(c, "ap", key, { a: 2 });
+      for (const key of ["kept", "deleted"]) await put(c, "ap", key, { a: 2 });
       for (const node of c.names) for (const key of ["kept", "deleted"]) await patch(c, node, key, { b: 1 });
-      // An entry without a digest, as from a node that hasn't heard of the level, matches nothing.
-      c.replica("ap").owners.featureLevel = FEATURES.valueDigests - 1;
-      for (const node of c.names) await patch(c, node, "mixed", { b: 1 });
-      c.replica("ap").owners.featureLevel = FEATURES.valueDigests;
+      // An entry without a digest, as levels below 6 have written it, matches nothing.
+      await c.replica("ap").receive(recordedEntries("patch-without-digest.txt"));
+      for (const node of ["eu", "us"]) await patch(c, node, "mixed", { b: 1 });
       for (const key of ["deleted", "mixed"]) await del(c, "eu", key);
       await del(c, "ap", "mixed");
       c.heal();

@@ -1,7 +1,6 @@
 import { describe, expect, it } from "vitest";
 import { boundedIn } from "../../../crdt/index.ts";
 import { present } from "../../../src/kernel/assert.ts";
-import { hasFeature } from "../../../src/kernel/features.ts";
 import { mergeBucket } from "../../../src/replica/escrow/merge-index.ts";
 import { sumOf } from "../../../src/replica/escrow/share-shortage.ts";
 import { SimCluster } from "../cluster.ts";
@@ -18,11 +17,6 @@ class Shop extends SimCluster {
   /** Creates the counter, and stops the member `ap`. */
   async open(): Promise<void> {
     await allReady(this);
-    await this.until(
-      () => this.names.every((name) => hasFeature(this.replica(name).owners, "shareMerges")),
-      60_000,
-      "level 5",
-    );
     await ops(this, "eu", "stock", [{ op: "bound", value: STOCK, min: 0 }]);
     await this.kernel.sleep(3_000);
     await this.stop("ap");

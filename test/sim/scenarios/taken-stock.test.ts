@@ -1,7 +1,6 @@
 import { describe, expect, it } from "vitest";
 import { type ExplainResponse, showExplanation } from "../../../src/cli/conflicts/conflict-commands.ts";
 import { Output } from "../../../src/cli/output/output.ts";
-import { hasFeature } from "../../../src/kernel/features.ts";
 import { SimCluster } from "../cluster.ts";
 import { allReady, del, everywhere, get, json, ops, said } from "./kit.ts";
 
@@ -52,11 +51,6 @@ function scenario(name: string, run: (c: SimCluster) => Promise<void>): void {
     const c = new SimCluster({ seed: 41 });
     await c.kernel.run(async () => {
       await allReady(c);
-      await c.until(
-        () => c.names.every((node) => hasFeature(c.member(node).running?.replica.owners, "valueIds")),
-        120_000,
-        "level 5",
-      );
       await run(c);
     });
   });

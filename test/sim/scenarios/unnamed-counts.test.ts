@@ -26,7 +26,7 @@ async function contextOf(c: SimCluster, key: string): Promise<Record<string, str
   return { "starling-context": response.headers.get("starling-context") ?? "omitted" };
 }
 
-/** A context as nodes make it below feature level 5. */
+/** A context as nodes issued it below feature level 5. */
 function oldContextOf(c: SimCluster, key: string): Promise<Record<string, string>> {
   const { context } = Tokens.prototype;
   const spy = vi.spyOn(Tokens.prototype, "context").mockImplementation(function (this: Tokens, key, row, ...rest) {

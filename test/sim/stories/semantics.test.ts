@@ -8,8 +8,6 @@ async function tell(story: Story, seed: number): Promise<void> {
   const cluster = new SimCluster({ seed });
   await cluster.kernel.run(async () => {
     await cluster.startAll();
-    const isFounded = (): boolean => cluster.names.every((name) => cluster.replica(name).owners.featureLevel >= 2);
-    await cluster.until(isFounded, 60_000, "all know of the cluster");
     await new StoryTeller(cluster, `story-${story.line}`).tell(story);
   });
 }
