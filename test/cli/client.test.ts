@@ -113,7 +113,8 @@ describe("a node that doesn't go on", () => {
     }
     const began = new Promise<void>((resolve) => {
       listener = (incoming, outgoing) => {
-        incoming.on("data", () => resolve()).on("end", () => outgoing.end('{"written":2,"refused":0,"errors":[]}'));
+        incoming.on("data", () => resolve());
+        incoming.on("end", () => outgoing.end('{"written":2,"empty":0,"refused":0,"errors":[]}'));
       };
     });
     const importing = importBlocks(client, slow(), { streams: 1 });
@@ -125,7 +126,7 @@ describe("a node that doesn't go on", () => {
 
   test("is not blamed for what is wrong with the file", async () => {
     listener = (incoming, outgoing) =>
-      incoming.resume().on("end", () => outgoing.end('{"written":1,"refused":0,"errors":[]}'));
+      incoming.resume().on("end", () => outgoing.end('{"written":1,"empty":0,"refused":0,"errors":[]}'));
     async function* broken(): AsyncGenerator<LineBlock> {
       yield block(1);
       throw new CliError(1, "line 2 is longer than 256 MiB");

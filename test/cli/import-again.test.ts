@@ -28,7 +28,7 @@ const server = createServer(async (incoming, outgoing) => {
   }
   const lines = (await text(incoming)).trimEnd().split("\n");
   for (const line of lines) seen.set(line, (seen.get(line) ?? 0) + 1);
-  outgoing.end(JSON.stringify({ written: lines.length, refused: 0, errors: [] }));
+  outgoing.end(JSON.stringify({ written: lines.length, empty: 0, refused: 0, errors: [] }));
 });
 
 beforeAll(() => once(server.listen(0, "127.0.0.1"), "listening"));

@@ -8,7 +8,8 @@ import { currentRevisions } from "../../src/cli/import/formats/couchdb-revisions
 import { FIREBASE } from "../../src/cli/import/formats/firebase.ts";
 import { runProgram } from "../../src/cli/run.ts";
 
-// Which records `starling import` makes of each layout. The node is a stub at feature level 3 that accepts lines of up to 1,000 bytes.
+// Which records `starling import` makes of each layout. The node is a stub that accepts lines of up to 1,000 bytes, and
+// refuses uploads.
 
 const notHere = (): never => {
   throw new Error("this needs a process of its own");
@@ -30,7 +31,7 @@ async function imported(content: string, ...options: string[]): Promise<Imported
   let printed = "";
   vi.spyOn(NodeClient.prototype, "request").mockImplementation(async (_, path, { body } = {}) => {
     if (!path.startsWith("/v1/import"))
-      return Response.json({ type: "level-not-final", detail: "files take feature level 4" }, { status: 409 });
+      return Response.json({ type: "no-chunks", detail: "this node stores no files" }, { status: 400 });
     const response = { written: 0, empty: 0, errors: [] as object[], dryRun: path.includes("dryRun") };
     for (const [i, line] of (await new Response(body).text()).split("\n").entries()) {
       if (line.trim() === "") continue;
@@ -154,11 +155,11 @@ describe("CouchDB", () => {
     await expect(currentRevisions(read, new Findings(), 2)).rejects.toThrow("more than 2 revisions");
   });
 
-  test.each([[[]], [["--dry-run"]]])("below level 4, only large attachments are refused %j", async (options) => {
+  test.each([[[]], [["--dry-run"]]])("if uploads fail, only large attachments are refused %j", async (options) => {
     const _attachments = { small: { data: "AP+A" }, large: { data: "AP+A".repeat(500) } };
     const { code, keys, printed } = await imported(lines({ ...tea, _attachments }), ...options);
     expect([code, keys]).toEqual([1, ["tea", "tea/small"]]);
-    expect(printed).toMatch(/limits.value_bytes.*feature level 4 \(key tea\/large\)/);
+    expect(printed).toMatch(/limits.value_bytes.*stores no files \(key tea\/large\)/);
   });
 });
 

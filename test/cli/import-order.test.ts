@@ -25,7 +25,7 @@ const server = createServer(async (incoming, outgoing) => {
   }
   if (!isFirst) laterIsWritten();
   const errors = [{ line: lines.length, slug: "x", detail: lines.at(-1) }];
-  outgoing.end(JSON.stringify({ written: lines.length - 1, refused: 1, errors }));
+  outgoing.end(JSON.stringify({ written: lines.length - 1, empty: 0, refused: 1, errors }));
 });
 
 beforeAll(() => once(server.listen(0, "127.0.0.1"), "listening"));

@@ -30,7 +30,7 @@ const server = createServer(async (incoming, outgoing) => {
   }
   if (lines.length > 0) requests += 1;
   outgoing.writeHead(lines.length > 0 && fails() ? 403 : 200);
-  outgoing.end(JSON.stringify({ written: lines.length, refused: 0, errors: [] }));
+  outgoing.end(JSON.stringify({ written: lines.length, empty: 0, refused: 0, errors: [] }));
 });
 
 let client: NodeClient;

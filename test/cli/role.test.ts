@@ -6,7 +6,6 @@ import { NodeClient } from "../../src/cli/framework/http-client.ts";
 import { rightWarnings } from "../../src/cli/framework/pattern-warnings.ts";
 import { runProgram } from "../../src/cli/run.ts";
 import { grantOf } from "../../src/client/app/grants.ts";
-import { levelNeeded } from "../../src/core/metadata/commands.ts";
 import { MAX } from "../../src/core/metadata/schemas.ts";
 import type { Json } from "../api/http/harness.ts";
 import { DISK, grantsOf, Shop } from "../db/rules/shop.ts";
@@ -116,7 +115,6 @@ test("the node itself refuses failing cases, outdated versions and malformed rul
   ]).toEqual(["cases-failed", "version-mismatch", "set", "version-mismatch"]);
   for (const right of ["admin:shop/a/", "read:/a/", "read:shop/a-{sub}/", "read:shop/{sub", "read:shop/{}/"])
     expect([right, await put({ grants: grantsOf(right) })]).toEqual([right, "bad-role"]);
-  expect([grants, grantsOf("read")].map((one) => levelNeeded({ kind: "set-role", grants: one }))).toEqual([3, 1]);
   for (let i = 0; i < MAX.roleHistory; i++) await put({ grants });
   expect((await shop.admin("GET", "/v1/roles/a/history")).history).toHaveLength(1 + MAX.roleHistory);
   // The largest role: its history is cut by bytes.
@@ -133,7 +131,6 @@ test("the node itself refuses failing cases, outdated versions and malformed rul
 
 test("role set refuses a condition whose field the records won't have", async () => {
   const shop = new Shop(0);
-  shop.node.replica.owners.featureLevel = 4;
   await shop.admin("PUT", "/v1/schemas/shop?prefix=team/", { properties: { by: true }, additionalProperties: false });
   const role = commandsFor(shop);
   const said = async (right: string): Promise<string> => (await role(`set member ${right} --dry-run`))[1];
@@ -158,7 +155,6 @@ test("role set refuses a condition whose field the records won't have", async ()
 
 test("role set refuses a right that lifts another's condition, and names the rights that it takes away", async () => {
   const shop = new Shop(0);
-  shop.node.replica.owners.featureLevel = 4;
   const role = commandsFor(shop);
   const said = async (other: string): Promise<string> =>
     (await role(`set member update(by={sub}):shop/team/{groups}/ ${other} --dry-run`))[1];

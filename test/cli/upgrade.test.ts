@@ -34,15 +34,15 @@ it("a member that runs in another region than the agreed one speaks against an u
 });
 
 it.each([
-  [3, [], "`starling upgrade finalize` raises the cluster to it"],
-  [2, [], "nothing to finalize"],
+  [7, [], "`starling upgrade finalize` raises the cluster to it"],
+  [6, [], "nothing to finalize"],
   [
-    2,
-    [{ node: "eu2", slug: "protocol-mismatch", message: "eu2 knows level 2" }],
+    6,
+    [{ node: "eu2", slug: "protocol-mismatch", message: "eu2 knows level 6" }],
     "`starling upgrade finalize` would be refused",
   ],
-])("at level 2, with level %i known to all and the obstacles %j: %s", (knownToAll, obstacles, said) => {
-  expect(levelsText({ featureLevel: 2, knownToAll, obstacles })).toContain(said);
+])("at level 6, with level %i known to all and the obstacles %j: %s", (knownToAll, obstacles, said) => {
+  expect(levelsText({ featureLevel: 6, knownToAll, obstacles })).toContain(said);
 });
 
 describe("a node of an earlier release", () => {

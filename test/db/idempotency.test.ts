@@ -15,7 +15,7 @@ it.each([
 ])("a PUT of %i bytes has the mark that earlier releases give it", (size, hash) => {
   const slot = { op: "assign", contentType: "text/plain", bytes: new Uint8Array(size).fill(251) };
   const context = { idempotencyKey: "a name" } as Context;
-  const mark = new Idempotency(sha256, () => {}).keyOf(context, "me", {
+  const mark = new Idempotency(sha256).keyOf(context, "me", {
     bucket: "b",
     key: "k",
     ops: [{ path: [], slot }],
@@ -25,7 +25,7 @@ it.each([
 
 it("the removal of a field has the mark that earlier releases give it", () => {
   const markOf = (ops: unknown): unknown =>
-    new Idempotency(sha256, () => {}).keyOf({ idempotencyKey: "a name" } as Context, "me", {
+    new Idempotency(sha256).keyOf({ idempotencyKey: "a name" } as Context, "me", {
       bucket: "b",
       key: "k",
       ops,

@@ -1,3 +1,4 @@
+import { setImmediate } from "node:timers/promises";
 import { describe, expect, test } from "vitest";
 import type { Op } from "../../crdt/index.ts";
 import type { BatchItem } from "../../src/db/records/batch.ts";
@@ -21,15 +22,8 @@ const jsonOf = (view: View): Json => JSON.parse(toJson(view));
 const put = (key: string): BatchItem => ({ action: "put", bucket: "b", key, value: key });
 const slug = (name: string): unknown => expect.objectContaining({ slug: name });
 
-function atLevel<T extends { node: Pick<Opened["node"], "plane"> }>(opened: T, featureLevel: number): T {
-  const { plane } = opened.node;
-  const { seenAs } = plane;
-  plane.seenAs = (state) => ({ ...seenAs(state), featureLevel });
-  return opened;
-}
-
 describe.each(SETUPS)("$name", (setup) => {
-  const open = (index?: number): Opened => atLevel(setup.open(index), 4);
+  const { open } = setup;
   const valueIn = async ({ db }: Pick<Opened, "db">, key = "k"): Promise<unknown> =>
     (await db.records.get(ANYBODY, { bucket: "b", key })).view?.representation.body;
 
@@ -158,19 +152,27 @@ describe.each(SETUPS)("$name", (setup) => {
   });
 
   test("a hold takes from its counter until it is given back", async () => {
-    const opened = atLevel(await setup.openReal(), 4);
+    const opened = await setup.openReal();
     const { db, node } = opened;
-    node.replica.owners.featureLevel = 3;
     const counter = { bucket: "b", key: "seats" };
     const isBeside = (key: string): boolean =>
       db.router.shardOf({ bucket: "b", key }).number === db.router.shardOf(counter).number;
     const hold = { bucket: "b", key: [..."abcdefghijklmnop"].find(isBeside) ?? "" };
-    await db.records.write(ANYBODY, { ...counter, change: opsFrom([{ op: "bound", value: 5, min: 0 }], 1) });
-    const post = (query: string, action: object): Promise<Response> =>
-      node.call("POST", `/v1/holds/b/${hold.key}${query}`, {
+    // The other owner is unreachable. The first sale and a repeated return wait for it until their timeouts.
+    const change = opsFrom([{ op: "bound", value: 5, min: 0, sellAlone: true }], 1);
+    await db.records.write(ANYBODY, { ...counter, change });
+    const post = async (query: string, action: object): Promise<Response> => {
+      const responding = node.call("POST", `/v1/holds/b/${hold.key}${query}`, {
         headers: { "content-type": "application/json", ...(query && { "idempotency-key": "take" }) },
         body: JSON.stringify(action),
       });
+      for (let waitedMs = 0; waitedMs < 5_000; waitedMs += 100) {
+        const response = await Promise.race([responding, setImmediate(null)]);
+        if (response) return response;
+        node.advance(100);
+      }
+      throw new Error("no response within 5 seconds");
+    };
     const taken = await post("?ttl=60s", { op: "take", counter, by: 2 });
     expect(await valueIn(opened, "seats")).toBe("3");
     const { view } = await db.records.get(ANYBODY, hold);
@@ -197,27 +199,12 @@ describe.each(SETUPS)("$name", (setup) => {
   });
 
   test("an atomic batch writes all or nothing", async () => {
-    const opened = atLevel(await setup.openReal(), 4);
+    const opened = await setup.openReal();
     const { records } = opened.db;
     const refused = { items: [put("k"), { ...put("k"), ifMatch: '"other"' }], isAtomic: true };
     await expect(records.batch(ANYBODY, refused)).rejects.toEqual(slug("precondition-failed"));
     expect(await valueIn(opened)).toBeUndefined();
     await records.batch(ANYBODY, { items: [put("k")], isAtomic: true, terms: { seen: "" } });
     expect(await valueIn(opened)).toBe('"k"');
-  });
-
-  test("below feature level 4, only a shard of other nodes is refused", async () => {
-    const { records } = atLevel(setup.open(), 3).db;
-    const calls = [records.get(ANYBODY, KEY), records.batch(ANYBODY, { items: [put("k")], isAtomic: true })];
-    const said = await Promise.all(
-      calls.map((call) =>
-        call.then(
-          () => "done",
-          (error: ProblemError) => error.slug,
-        ),
-      ),
-    );
-    expect(said).toEqual(Array(2).fill(setup.shards > 1 ? "level-not-final" : "done"));
-    expect(jsonOf((await records.batch(ANYBODY, { items: [put("k")] })).results)).toMatchObject([{ status: 204 }]);
   });
 });

@@ -3,7 +3,7 @@ import { grantOf } from "../../src/client/app/grants.ts";
 import { coversBucketsOf } from "../../src/core/metadata/bucket-rights.ts";
 import { levelNeeded } from "../../src/core/metadata/commands.ts";
 import { grantSchema } from "../../src/core/metadata/schemas.ts";
-import { FEATURES } from "../../src/kernel/features.ts";
+import { BASE_LEVEL, FEATURES } from "../../src/kernel/features.ts";
 import { grantText } from "../../src/security/auth/grant-text.ts";
 import { callerFrom, grantsText, Principal } from "../../src/security/auth/principal.ts";
 import { Operator } from "../cli/apply/kit.ts";
@@ -30,7 +30,7 @@ test("a prefix is stored and sent as in earlier releases, and needs no new featu
   expect(prefix).toStrictEqual([{ verb: "read", bucketPrefix: "shop" }]);
   expect(grantsText(new Principal("", prefix))).toBe("read:shop");
   expect([prefix, exact].map((grants) => levelNeeded({ kind: "set-role", grants }))).toEqual([
-    1,
+    BASE_LEVEL,
     FEATURES.exactBuckets,
   ]);
 });

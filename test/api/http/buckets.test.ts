@@ -1,5 +1,4 @@
 import { expect, test } from "vitest";
-import { levelNeeded } from "../../../src/core/metadata/commands.ts";
 import { diff } from "../../../src/core/metadata/diff.ts";
 import { DROPS_MAX, ENDED_DROPS_MAX } from "../../../src/core/metadata/drops.ts";
 import { viewOf } from "../../../src/core/metadata/view.ts";
@@ -38,20 +37,6 @@ test.each([
   const node = makeNode();
   expect(await node.json("PUT", PATH, settings)).toMatchObject({ status: 400, type });
   expect(node.plane.state?.buckets.size).toBe(0);
-});
-
-test("what nodes of earlier versions can't read or keep to waits for feature level 3", async () => {
-  const node = makeNode();
-  const { state } = node.plane;
-  Object.defineProperty(node.plane, "state", { value: { ...state, featureLevel: 2 } });
-  for (const settings of [{ type: "set" }, { quota: "1GB" }, { history: "7d" }])
-    expect(await node.json("PUT", PATH, settings)).toMatchObject({ type: "level-not-final" });
-  expect(await node.json("POST", `${PATH}/drop`)).toMatchObject({ type: "level-not-final" });
-  expect(await node.json("PUT", PATH, { ttl: "1h" })).toMatchObject({ ttl: "1h" });
-  const document = { kind: "set-bucket", settings: { type: "document" } } as const;
-  expect([{ kind: "drop-bucket" } as const, { kind: "end-drop" } as const, document].map(levelNeeded)).toEqual([
-    3, 3, 3,
-  ]);
 });
 
 test("watchers and audit logs hear which bucket is dropped", async () => {

@@ -5,14 +5,15 @@ const plus = (by: number): unknown => ({ op: "increment", by });
 const inField = (...ops: unknown[]): unknown => ({ op: "update", field: "milk", ops });
 const RESET = { op: "reset" };
 
+// The context has seen the count of 4, and not the later count of 100.
 const CASES = [
-  { removal: "a reset", count: plus, ops: [plus(1), RESET], left: 104 },
-  { removal: "a reset and an increment", count: plus, ops: [plus(1), RESET, plus(2)], left: 106 },
+  { removal: "a reset", count: plus, ops: [plus(1), RESET], left: 100 },
+  { removal: "a reset and an increment", count: plus, ops: [plus(1), RESET, plus(2)], left: 102 },
   {
     removal: "the removal of its field",
     count: (by: number) => inField(plus(by)),
     ops: [inField(plus(1)), { op: "removeField", field: "milk" }],
-    left: { milk: 104 },
+    left: { milk: 100 },
   },
 ];
 

@@ -27,7 +27,6 @@ describe("each operation of the API", () => {
     for (const { op, members } of operations)
       for (const digits of ["9".repeat(40), `-${"9".repeat(40)}`]) {
         const node = makeNode();
-        node.replica.owners.featureLevel = 3;
         const data = { op, ...Object.fromEntries(members.map((name) => [name, digits])) };
         const { status } = await node.call("POST", "/v1/ops/b/k", body({ ops: [data] }));
         expect([op, status < 500]).toEqual([op, true]);

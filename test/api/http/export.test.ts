@@ -92,7 +92,6 @@ describe("export", () => {
 
   test("a counter with bounds comes back with values that stand side by side in another field", async () => {
     const [eu, us, other] = [makeNode(0), makeNode(1), makeNode(0)];
-    for (const { replica } of [eu, us, other]) replica.owners.featureLevel = 2;
     const inField = (field: string, op: Json): Json => ({ ops: [{ op: "update", field, ops: [op] }] });
     await eu.json("POST", "/v1/ops/b/cup", inField("stock", { op: "bound", value: 5, min: 0 }));
     await eu.json("POST", "/v1/ops/b/cup", inField("name", { op: "assign", value: "cup" }));

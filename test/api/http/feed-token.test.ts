@@ -14,20 +14,14 @@ const actor = makeActorId(parseNodeId("eu-1"), 1_700_000_000_000, 7);
 const seen = [{ partition: 3, vector: new VersionVector([[actor, 9]]) }];
 const ahead = [{ partition: 63, vector: new VersionVector([[actor, 2]]) }];
 
-test("a token of a stream of changes says again what it was made of", () => {
+test("a feed token returns the position from which it was made", () => {
   for (const policies of [null, 0, 2 ** 32 - 1]) {
     const place = { reached: { seen, ahead, endsMs: 1_700_000_000_123, latestMs: 1_700_000_900_456 }, policies };
-    expect(openFeedToken(tokens, scope, feedToken(tokens, scope, place) ?? "")).toEqual(place);
+    expect(openFeedToken(tokens, scope, feedToken(tokens, scope, place, seen) ?? "")).toEqual(place);
   }
 });
 
-test("earlier versions read such a token, and find in it the partitions that they know", () => {
-  const place = { reached: { seen, ahead, endsMs: 5, latestMs: 0 }, policies: 1 };
-  const read = tokens.openFeed(feedToken(tokens, scope, place) ?? "");
-  expect(read.filter(({ partition }) => partition < 2 ** 14)).toEqual(seen);
-});
-
-test("a token of an earlier version goes on working, whatever its stream was", () => {
+test("an old token that has only vectors is accepted for any stream", () => {
   const place = { reached: { seen, ahead: [], endsMs: 0, latestMs: 0 }, policies: null };
   expect(openFeedToken(tokens, scope, tokens.feed(seen) ?? "")).toEqual(place);
 });
@@ -69,15 +63,4 @@ test("a node with old data refuses readers, and names a node that is ready", asy
   });
   const { type, ready }: Json = await (refused as unknown as Response).json();
   expect([type, ready]).toEqual(["catching-up", "us-1"]);
-});
-
-test("writes that name such a token, and devices, wait for feature level 3", async () => {
-  const node = makeNode();
-  Object.defineProperty(node.plane, "state", { value: { ...node.plane.state, featureLevel: 2 } });
-  const items = [{ action: "put", bucket: "b", key: "k", value: 1 }];
-  const refusal = { type: "level-not-final", detail: expect.stringContaining("starling upgrade finalize") };
-  expect(await node.json("POST", "/v1/batch?atomic", { seen: "", items })).toMatchObject(refusal);
-  expect(await node.json("GET", "/v1/changes?bucket=b&device=d")).toMatchObject(refusal);
-  const single = await node.call("PUT", "/v1/kv/b/k", { headers: { "starling-seen": "none" }, body: "1" });
-  expect(await single.json()).toMatchObject(refusal);
 });

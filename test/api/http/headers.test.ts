@@ -223,7 +223,6 @@ async function whileTimePasses(node: Node, answering: Promise<string>): Promise<
 
 test("OpenAPI calls a body or a parameter required if a request without it is refused", async () => {
   const node = makeNode();
-  node.replica.owners.featureLevel = 4;
   const { paths } = await node.json("GET", "/openapi.json");
   const wrong: string[] = [];
   // The first needs one of two parameters, which OpenAPI can't express. The second gives strangers 404, whatever they send.

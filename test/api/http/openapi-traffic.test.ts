@@ -85,7 +85,6 @@ test("no pattern of the document ends with the flags of a regular expression", a
 
 test("the deletions of the configuration's entries match the document", async () => {
   const node = makeNode();
-  node.replica.owners.featureLevel = 3;
   for (const [path, body] of Object.entries({
     "/v1/roles/till": { grants: [{ verb: "write", bucketPrefix: "shop" }] },
     "/v1/limits/ci": { reads: 100 },

@@ -292,7 +292,6 @@ const CALLS: readonly (readonly [route: string, path: string, init?: RequestInit
 async function nodeWithAll(): Promise<Node> {
   const gossip = { ...testConfig().gossip, keys: [new Uint8Array(16)] };
   const [node, other] = [makeNode(0, { config: { gossip }, deps: { queries, security, backups } }), makeNode(1)];
-  node.replica.owners.featureLevel = 3;
   await node.call("PUT", "/v1/kv/b/json", json({ a: 0 }));
   await node.call("PUT", "/v1/kv/b/text", { body: "text" });
   await node.call("PUT", "/v1/documents/b/doc", { headers: { "content-type": "text/plain" }, body: "text" });

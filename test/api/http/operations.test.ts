@@ -84,7 +84,6 @@ const EXAMPLES: Readonly<Record<LineType, readonly [ops: readonly object[], valu
 
 test.each(Object.entries(EXAMPLES))("a %s is written, read, exported and imported", async (type, [list, value]) => {
   const [node, other] = [makeNode(0), makeNode(1)];
-  for (const { replica } of [node, other]) replica.owners.featureLevel = 3;
   expect(await (await node.call("POST", "/v1/ops/b/k", ops(...list))).json()).toEqual(value);
   await node.call("POST", "/v1/ops/b/in-a-map", ops({ op: "update", field: "f", ops: list }));
   const lines = await exported(node);

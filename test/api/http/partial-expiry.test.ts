@@ -9,18 +9,19 @@ const set = (field: string, value: unknown): Json => ({ op: "update", field, ops
 const count = (field: string): Json => ({ op: "update", field, ops: [{ op: "increment", by: 2 }] });
 const add = (...elements: string[]): Json => ({ op: "add", elements });
 
-/** Each write has seen none of the others. */
+const WITHOUT_HOME = { shards: 0, holds: false };
+
+/** Each write creates the record in a replica of its own, so its values keep their own expiry time. */
 async function nodeWith(writes: readonly (readonly [ttl: string, ...ops: Json[]])[]): Promise<RealNode> {
-  const node = await realNode();
-  node.replica.owners.featureLevel = 2;
-  const headers = {
-    "starling-context": (await node.call("GET", "/v1/kv/old/a")).headers.get("starling-context") ?? "",
-  };
-  for (const [ttl, ...ops] of writes) {
-    const body = JSON.stringify({ ops });
-    const asked = { body, headers: { ...headers, "content-type": "application/json" } };
-    expect((await node.call("POST", `/v1/ops/old/a?ttl=${ttl}`, asked)).status).toBe(200);
-    node.advance(1);
+  const node = await realNode({}, WITHOUT_HOME);
+  for (const [at, [ttl, ...ops]] of writes.entries()) {
+    const writer = await realNode({}, WITHOUT_HOME);
+    // The time of a node's first write is part of its actor, and these actors must differ.
+    writer.advance(at);
+    const request = { body: JSON.stringify({ ops }), headers: { "content-type": "application/json" } };
+    expect((await writer.call("POST", `/v1/ops/old/a?ttl=${ttl}`, request)).status).toBe(200);
+    const log = await writer.store.readLog(0, 10, 2 ** 20);
+    await node.replica.receive(log.map(({ body }) => body));
   }
   return node;
 }
@@ -74,36 +75,39 @@ test.each([
       ["none", set("c", 2), count("d"), set("both", "stays")],
     ],
   ],
-] as const)("an import keeps the end of %s, and brings back nothing that has expired", async (_, writes) => {
-  const node = await nodeWith(writes);
-  const line = await lineOf(node, "old");
+] as const)("an import keeps the expiry times of %s, and restores nothing that has expired", async (_, writes) => {
+  const [source, target] = [await nodeWith(writes), await realNode()];
+  const line = await lineOf(source, "old");
   expect(line).toHaveProperty("until");
   for (let hour = 0; hour <= 3; hour++) {
     for (const bucket of hour === 0 ? ["early", "early", "late"] : ["late"])
-      expect(await imported(node, bucket, line)).toMatchObject({ refused: 0 });
-    const now = await lineOf(node, "old");
-    expect([hour, await lineOf(node, "early"), await lineOf(node, "late")]).toEqual([hour, now, now]);
-    node.advance(HOUR_MS + 1_000);
+      expect(await imported(target, bucket, line)).toMatchObject({ refused: 0 });
+    const now = await lineOf(source, "old");
+    expect([hour, await lineOf(target, "early"), await lineOf(target, "late")]).toEqual([hour, now, now]);
+    for (const node of [source, target]) node.advance(HOUR_MS + 1_000);
   }
 });
 
+const [JANUARY, FEBRUARY] = ["2030-01-01T00:00:00.000Z", "2030-02-01T00:00:00.000Z"];
+
 test.each([
-  [{ type: "counter", value: 5, until: "2999-01-01T00:00:00Z", rest: { type: "counter", value: 2 } }, "bad-ttl"],
-  [
-    {
-      type: "set",
-      value: [1, 2],
-      expires: "2999-02-01T00:00:00Z",
-      until: "2999-01-01T00:00:00Z",
-      rest: { type: "set", value: [1] },
-    },
-    "bad-ttl",
-  ],
+  { type: "counter", value: 5, until: JANUARY, rest: { type: "counter", value: 2 } },
+  { type: "set", value: [1, 2], expires: FEBRUARY, until: JANUARY, rest: { type: "set", value: [1] } },
+])("the line %j is exported as it was imported", async (line) => {
+  const node = await realNode();
+  expect(await imported(node, "new", { key: "a", ...line })).toMatchObject({ written: 1 });
+  expect(await lineOf(node, "new")).toEqual({ key: "a", ...line });
+});
+
+const bounded = (value: number): Json => ({ type: "counter", value, min: 0 });
+
+test.each([
+  [{ ...bounded(5), until: JANUARY, rest: bounded(2) }, "bad-ttl"],
   [{ value: 1, until: "2999-01-01T00:00:00Z" }, "bad-record"],
   [{ value: 1, rest: { value: 2 } }, "bad-record"],
   [{ value: 1, until: "soon", rest: { value: 2 } }, "bad-expires"],
 ])("the line %j is refused with %s", async (line, slug) => {
-  const node = await nodeWith([]);
+  const node = await realNode();
   expect(await imported(node, "new", { key: "a", ...line })).toMatchObject({ written: 0, errors: [{ slug }] });
   expect(await lineOf(node, "new")).toBeNull();
 });

@@ -232,7 +232,6 @@ describe.each([
   const cases = (["eu", "us"] as const).flatMap((at) => [false, true].map((isUsFirst) => ({ at, isUsFirst })));
 
   test.each(cases)("shows what showed before: %j", async ({ at, isUsFirst }) => {
-    for (const { replica } of [eu, us]) replica.owners.featureLevel = 2;
     await set(policy);
     await eu.call("PUT", "/v1/kv/b/k", json({ a: "0", b: "0" }));
     exchange(eu, us);

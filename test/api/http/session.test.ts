@@ -1,7 +1,9 @@
 import { describe, expect, test } from "vitest";
 import { VersionVector } from "../../../crdt/index.ts";
-import { parseNodeId, parseRegion } from "../../../src/kernel/ids.ts";
-import { exchange, type Json, makeNode, type Node, slugOf, until } from "./harness.ts";
+import { MAX_SESSIONS } from "../../../src/db/tokens/tokens.ts";
+import { present } from "../../../src/kernel/assert.ts";
+import { makeActorId, parseNodeId, parseRegion } from "../../../src/kernel/ids.ts";
+import { exchange, type Json, makeNode, type Node, OWNERS, slugOf, until } from "./harness.ts";
 
 const sessionOf = (response: Response): string => response.headers.get("starling-session") ?? "";
 const using = (session: string): RequestInit => ({ headers: { "starling-session": session } });
@@ -122,7 +124,33 @@ describe("sessions", () => {
     }
   });
 
-  test("tokens that would be too long are left out, and headers say so", async () => {
+  test("a session that names too many writes which this node is missing is omitted, and a header says so", async () => {
+    const node = makeNode();
+    const { tokens } = node.app.parts.db.router.everywhere;
+    const actorOf = (n: number) => makeActorId(parseNodeId(`n-${n}`), node.nowMs, 2 ** 32 - 1 - n);
+    const sessions = Array.from({ length: MAX_SESSIONS }, (_, token) => {
+      const vector = new VersionVector(Array.from({ length: 10 }, (_, i) => [actorOf(10 * token + i), 1]));
+      return tokens.session([{ partition: 0, vector }]);
+    });
+    const { status, headers } = await node.call("PUT", "/v1/kv/b/k", { ...using(sessions.join()), body: "x" });
+    expect([status, headers.get("starling-session")]).toEqual([204, null]);
+    expect(headers.get("starling-session-omitted")).toBe("too-large");
+  });
+
+  test("the context of a record with values of 120 owners is omitted, and a header says so", async () => {
+    const [reader, writer] = [makeNode(0, { shards: 0 }), makeNode(1, { shards: 0 })];
+    await writer.call("PUT", "/v1/kv/b/k", { body: "x" });
+    const { log } = writer.replica;
+    const entry = present(log[0], "the write has an entry");
+    const owners = Array.from({ length: 120 }, (_, n) => ({ id: parseNodeId(`n-${n}`), region: parseRegion("eu") }));
+    log.push(...owners.map(({ id }, n) => ({ ...entry, actor: makeActorId(id, writer.nowMs, 2 ** 32 - 1 - n) })));
+    reader.replica.owners.set([...OWNERS, ...owners]);
+    reader.replica.receiveFrom(writer.replica);
+    const { headers } = await reader.call("GET", "/v1/kv/b/k");
+    expect([headers.get("starling-context"), headers.get("starling-context-omitted")]).toEqual([null, "too-large"]);
+  });
+
+  test("a record of 30 writers gets a session and a context, and the session omits what all owners have", async () => {
     const nodes = Array.from({ length: 30 }, (_, i) =>
       makeNode(i % 2, {
         config: { node: { id: parseNodeId(`n-${i}`), region: parseRegion("eu"), zone: "", dataDir: "" } },
@@ -132,11 +160,9 @@ describe("sessions", () => {
     const reader = makeNode();
     for (const node of nodes) reader.replica.receiveFrom(node.replica);
     const { headers } = await reader.call("GET", "/v1/kv/b/k");
-    expect(headers.has("starling-session")).toBe(false);
-    expect(headers.get("starling-session-omitted")).toBe("too-large");
-    expect(headers.has("starling-context")).toBe(false);
-    expect(headers.get("starling-context-omitted")).toBe("too-large");
-    // But for what n-9 wrote, all of it is known to be everywhere: then n-9 has all that the token asks for.
+    for (const name of ["starling-session", "starling-context"])
+      expect([name, headers.has(name), headers.get(`${name}-omitted`)]).toEqual([name, true, null]);
+    // All owners have every write except that of n-9, so the token names only that write.
     reader.replica.notEverywhere = (seen) =>
       seen.map(({ partition, vector }) => ({ partition, vector: new VersionVector(vector.entries().slice(-1)) }));
     const session = sessionOf(await reader.call("GET", "/v1/kv/b/k"));

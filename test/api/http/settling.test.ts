@@ -241,7 +241,6 @@ describe("undo", () => {
     "of two types, the one that showed shows again; the text is written %i ms later",
     async (laterMs) => {
       const { eu, us } = pair();
-      for (const { replica } of [eu, us]) replica.owners.featureLevel = 2;
       eu.nowMs += laterMs;
       await put(eu, "k", "text");
       await ops(us, "k", field("f", 1));
@@ -287,7 +286,6 @@ describe("undo", () => {
   test("a counter with bounds stays away, and the answer says how to begin it anew", async () => {
     const { eu, us } = pair();
     await put(eu, "k", "text");
-    for (const { replica } of [eu, us]) replica.owners.featureLevel = 2;
     await ops(us, "k", { op: "bound", value: 7, min: 0 });
     exchange(eu, us);
     const id = await idOf(eu, "k");

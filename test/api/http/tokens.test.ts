@@ -16,7 +16,6 @@ import {
 import { rowFingerprint } from "../../../src/db/tokens/etag.ts";
 import { MAX_TOKEN_CHARS, Tokens } from "../../../src/db/tokens/tokens.ts";
 import { toBase64Url, Writer } from "../../../src/kernel/bytes.ts";
-import { levelWith } from "../../../src/kernel/features.ts";
 import { makeActorId, parseNodeId } from "../../../src/kernel/ids.ts";
 import { equalMacs, Mac } from "../../../src/kernel/mac.ts";
 import { makeNode, slugOf } from "./harness.ts";
@@ -69,12 +68,7 @@ describe("tokens", () => {
     );
 
   test.each([2, 65, 1_024])("the context of a map of %i fields has the subtotal of its counter", (fields) => {
-    const tokens = new Tokens({
-      sha256,
-      salt: new Uint8Array(16),
-      clusterId: "c",
-      featureLevel: () => levelWith("valueIds"),
-    });
+    const tokens = tokensOf(0, "c");
     const stamp = { hlc: { ms: 1, counter: 0 }, author: "a", suspect: false };
     const counter = { kind: "counter", base: 0, plus: 2n, minus: 0n, cancelled: { plus: 0n, minus: 0n } } as const;
     const row = openRow(EMPTY_ROW);
@@ -118,7 +112,7 @@ describe("tokens", () => {
     const tokens = tokensOf(1, "c");
     const key = { bucket: "b", key: "k" };
     const context = tokens.context(key, { cells: new Map(), stubs: new Map() }) ?? "";
-    expect(tokens.openContext(key, context)).toEqual({ dots: [] });
+    expect(tokens.openContext(key, context)).toEqual({ dots: [], ids: [] });
     for (const other of [tokensOf(2, "c"), tokensOf(1, "d")]) expect(() => other.openContext(key, context)).toThrow();
     expect(() => tokens.openContext({ bucket: "b", key: "l" }, context)).toThrow();
     expect(() => tokens.openContext({ bucket: "bk", key: "" }, context)).toThrow();
@@ -151,7 +145,8 @@ describe("tokens", () => {
 
     test("a context says again which they are, at any node of the cluster and for this key only", () => {
       const context = contextOf(dots);
-      expect(tokensOf(1, "c").openContext(key, context)).toEqual({ dots });
+      const unnamed = { source: "context", dots };
+      expect(tokensOf(1, "c").openContext(key, context)).toEqual({ dots, ids: [], unnamed });
       expect(() => tokensOf(2, "c").openContext(key, context)).toThrow(/Starling-Context/);
       expect(() => tokens.openContext({ bucket: "b", key: "l" }, context)).toThrow(/Starling-Context/);
       expect(() => tokens.openSession(context)).toThrow(/Starling-Session/);

@@ -9,7 +9,6 @@ let node: RealNode;
 
 beforeAll(async () => {
   node = await realNode();
-  node.replica.owners.featureLevel = 2; // writes name their requests
 });
 
 async function expiryOf(path: string): Promise<string | null> {

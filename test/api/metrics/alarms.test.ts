@@ -200,21 +200,6 @@ const CASES: Readonly<Record<string, Case>> = {
     summary: "The newest backup is too old, or there is none",
     labels: OF_CLUSTER,
   },
-  StarlingManyRuns: {
-    series: {
-      [`starling_vector_runs{${EU}}`]: "2900+0x9 3000+0x20",
-      [`starling_vector_bytes{${EU}}`]: "4083200+0x9 4224000+0x20",
-      [`starling_feature_level{${EU}}`]: "4+0x30",
-      // Another cluster, which has no limit.
-      'starling_vector_runs{job="newer"}': "26000+0x30",
-      'starling_vector_bytes{job="newer"}': "50000000+0x30",
-      'starling_feature_level{job="newer"}': "5+0x30",
-    },
-    silent: 19,
-    rings: 20,
-    summary: "The cluster remembers 3000 runs of its nodes",
-    labels: OF_CLUSTER,
-  },
   StarlingCheckFails: {
     series: {
       [`starling_health_check_status{${EU}, check="audit"}`]: "0+0x9 2+0x20",

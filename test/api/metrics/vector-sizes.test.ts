@@ -1,9 +1,7 @@
 import { expect, test } from "vitest";
 import { VersionVector } from "../../../crdt/index.ts";
-import { VECTOR_ALARM_BYTES } from "../../../src/api/metrics/alarms.ts";
 import { vectorSizesOf } from "../../../src/api/metrics/vector-sizes.ts";
 import { makeActorId, type NodeId } from "../../../src/kernel/ids.ts";
-import { MAX_FRAME_BYTES } from "../../../src/runtime/transport/frames.ts";
 import { clientAt, withHome } from "../../cluster/placement/records-kit.ts";
 import { settled } from "../../sim/homes.ts";
 
@@ -17,10 +15,6 @@ test.each(["eu", "starling-europe-west-4-replica-12"])("the size of vectors is t
   const { runs, bytes } = vectorSizesOf([{ vector }, { vector }, { vector: new VersionVector() }]);
   expect(runs).toBe(1_000);
   expect(bytes / (2 * vector.encode().length)).toBeCloseTo(1, 3);
-});
-
-test("the alarm rings at a quarter of what a frame holds", () => {
-  expect(4 * VECTOR_ALARM_BYTES).toBe(MAX_FRAME_BYTES);
 });
 
 test("the metrics count each run that has written, also if it wrote only in a shard", () =>

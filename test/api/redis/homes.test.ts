@@ -1,16 +1,11 @@
-import { afterEach, expect, it, vi } from "vitest";
-import { decodeCommand, encodeCommand } from "../../../src/core/metadata/codec.ts";
-import { ControlMachine } from "../../../src/core/metadata/state-machine.ts";
+import { expect, it } from "vitest";
 import { mustSuitFollower } from "../../../src/runtime/config/config.ts";
 import type { Config } from "../../../src/runtime/config/types.ts";
 import { clientAt } from "../../cluster/placement/records-kit.ts";
 import { settingsOf } from "../../runtime/config/settings-of.ts";
 import { newestState, nodesIn, setHome } from "../../sim/homes.ts";
-import { withPorts } from "../gateway/ports.ts";
 import { connect, withRedis } from "./cluster.ts";
 import { expectReplies } from "./script.ts";
-
-afterEach(() => void vi.restoreAllMocks());
 
 const EU = { buckets: ["redis"], regions: { eu: 2 }, shards: 1 };
 
@@ -77,34 +72,6 @@ it("pipelines stay exact while their home is resharded", () =>
     {},
     { nodes: nodesIn({ eu: 2, us: 1 }) },
   ));
-
-it("below feature level 5, only buckets without a home are served", () => {
-  const { apply } = ControlMachine.prototype;
-  vi.spyOn(ControlMachine.prototype, "apply").mockImplementation(function (this: ControlMachine, entry) {
-    const command = entry.index === 1 ? decodeCommand(entry.bytes) : null;
-    if (command?.kind !== "init") return apply.call(this, entry);
-    const founders = command.founders.map((founder) => ({ ...founder, protocol: { min: 1, max: 4 } }));
-    return apply.call(this, { ...entry, bytes: encodeCommand({ ...command, founders }) });
-  });
-  return withPorts(
-    1,
-    { "redis.bind": "HOST:6379" },
-    async (c) => {
-      expect(newestState(c).featureLevel).toBe(4);
-      await setHome(c, "eu", { ...EU, buckets: ["redis-db1"], regions: { eu: 1 } });
-      await expectReplies(await connect(c, "eu1"), [
-        ["SET n 5 EX 9; INCR n", 6],
-        ["SET n 1; GET n", "1"],
-        ["WATCH n; MULTI; RENAME n m; EXEC", ["+OK"]],
-        ["SELECT 1; SET n 1", /^-ERR level-not-final/],
-        ["RENAME n m", /^-ERR level-not-final: .*level 6/],
-        ["SUBSCRIBE news", /^-ERR level-not-final/],
-        ["PUBLISH news hello", /^-ERR level-not-final/],
-      ]);
-    },
-    { nodes: nodesIn({ eu: 1 }) },
-  );
-});
 
 it("a follower refuses the setting", () =>
   expect(() => mustSuitFollower(settingsOf({ "redis.bind": "127.0.0.1:6379" }))).toThrow(/redis.bind is set/));

@@ -1,6 +1,5 @@
 import { expect, it } from "vitest";
 import { grantOf } from "../../../src/client/app/grants.ts";
-import { hasFeature } from "../../../src/kernel/features.ts";
 import { seededRng } from "../../../src/kernel/rng.ts";
 import { clientAt } from "../../cluster/placement/records-kit.ts";
 import { settingsOf } from "../../runtime/config/settings-of.ts";
@@ -17,11 +16,7 @@ function withPubSub(
   run: (c: SimCluster) => Promise<void>,
   options: Parameters<typeof withRedis>[2] = {},
 ): Promise<void> {
-  const atLevel = async (c: SimCluster): Promise<void> => {
-    await c.until(() => c.names.every((name) => hasFeature(c.replica(name).owners, "pubSub")), 60_000, "level 6");
-    await run(c);
-  };
-  return withRedis(atLevel, {}, options);
+  return withRedis(run, {}, options);
 }
 
 async function subscriber(c: SimCluster, node: string, command = "SUBSCRIBE news", token?: string): Promise<Client> {

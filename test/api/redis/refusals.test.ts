@@ -1,6 +1,5 @@
 import { expect, it } from "vitest";
 import { errorReply, statusOf } from "../../../src/api/redis/refusals.ts";
-import { WRITES } from "../../../src/api/redis/shard-ops.ts";
 import { Unavailable } from "../../../src/replica/api.ts";
 import { clientAt } from "../../cluster/placement/records-kit.ts";
 import { DISK_TOKEN } from "../../sim/cluster.ts";
@@ -109,11 +108,3 @@ it("no refusal invites a client to repeat a pipeline whose other commands were a
     },
     { "redis.set_nx": "majority" },
   ));
-
-it("TRYAGAIN from a holder of an earlier release doesn't reach the client", () => {
-  const { body } = WRITES.codec.reply([{ error: "TRYAGAIN overloaded: wait" }, 1], {} as never, {} as never);
-  expect(WRITES.codec.output({ body: Buffer.from(body as string) } as never)).toEqual([
-    { error: "UNAVAILABLE overloaded: wait" },
-    1,
-  ]);
-});

@@ -73,21 +73,6 @@ it("no node ever stores the value of a client that loses", () =>
     expect(stored).toEqual(new Set(replies.map(([atEu], at) => `k${at}=${atEu ? "eu" : "us"}`)));
   }));
 
-it.each([["eu"], ["us"], ["eu", "us", "ap"]].map((nodes) => [nodes]))(
-  "at most one client succeeds while %j are below feature level 6",
-  (nodes) =>
-    withMajority(async (c) => {
-      const spies = nodes.map((node) => vi.spyOn(c.replica(node).reservations, "reserve"));
-      for (const node of nodes) c.replica(node).owners.agree(5);
-      const replies = await races(c);
-      await c.converged();
-      for (const spy of spies) expect(spy).not.toHaveBeenCalled();
-      expect(Math.max(...replies.map((pair) => pair.filter((reply) => reply === "+OK").length))).toBe(1);
-      for (const [at, pair] of replies.entries())
-        if (pair.includes("+OK")) expect(await sendTo(c, "ap", `GET k${at}`)).toBe(pair[0] === "+OK" ? "eu" : "us");
-    }),
-);
-
 it.each([
   ["text", "winner EX 600"],
   ["9", "1"],

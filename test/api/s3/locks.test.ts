@@ -1,7 +1,6 @@
 import { expect, it, onTestFinished, vi } from "vitest";
 import { Claims } from "../../../src/api/s3/records/claims.ts";
 import { seededRng } from "../../../src/kernel/rng.ts";
-import { ReadForwarder } from "../../../src/replica/status/read-forwarding.ts";
 import { seedsFor } from "../../seed.ts";
 import type { SimCluster } from "../../sim/cluster.ts";
 import { sendJson } from "../../sim/homes.ts";
@@ -106,20 +105,6 @@ it("a bucket that is over its quota takes a delete on a condition", () =>
     while ((await eu.tries("PUT /box/more", "")) === "200") await c.kernel.sleep(1_000);
     expect(await eu.tries("DELETE /box/k", undefined, { "if-match": md5(content("a", 4_000)) })).toBe("204");
   }));
-
-it("a node carries out the order that a node of an earlier version sends to a key's home", () => {
-  const links = vi.spyOn(ReadForwarder.prototype, "asOthers");
-  onTestFinished(() => links.mockRestore());
-  return withBox(7, async ([eu]) => {
-    const order = async (id: string): Promise<number> => {
-      const put = { id, etag: md5(""), body: { size: 0 }, headers: {} };
-      const sent = { order: { bucket: "box", key: "k", put, conditions: { ifNoneMatch: "*" } }, author: "ann", id };
-      const asked = { target: `/$gateway/s3/${JSON.stringify(sent)}`, headers: {} };
-      return (await (links.mock.contexts[0] as ReadForwarder).askNode("us", asked)).status;
-    };
-    expect([await order("a"), await order("b"), await eu.tries("GET /box/k")]).toEqual([200, 412, "200"]);
-  });
-});
 
 /** Cuts links, stalls nodes for longer than a claim lasts, and crashes them. So the nodes disagree about who is up. */
 async function disturb(c: SimCluster, seed: number): Promise<void> {

@@ -15,7 +15,7 @@ import { trySteps } from "../../../src/cli/apply/trial.ts";
 import { counter, defineApp, flag, type Kind, map, setOf, storedAs } from "../../../src/client/app/index.ts";
 import type { ControlState } from "../../../src/core/metadata/state.ts";
 import { compileSchema } from "../../../src/db/schemas/compile.ts";
-import { LEVEL_KNOWN } from "../../../src/kernel/features.ts";
+import { BASE_LEVEL, LEVEL_KNOWN } from "../../../src/kernel/features.ts";
 import { fileWith, tempFolder } from "./kit.ts";
 
 function stateAt(featureLevel: number): ControlState {
@@ -63,13 +63,10 @@ describe("files", () => {
 });
 
 test("what the cluster's feature level doesn't have is found before the first step", () => {
-  const items = itemsOf({
-    buckets: { b: { quota: "1GiB" } },
-    tables: { t: { bucket: "b", columns: [{ name: "a", type: "text", default: "x" }] } },
-  });
+  const items = itemsOf({ roles: { prefix: ["read:shop*"], exact: ["read:shop"] } });
   const refusedAt = (level: number): string[] =>
     trySteps(stateAt(level), stepsOf(planOf(items, [], false))).map(({ path }) => path.join("."));
-  expect([2, 5, LEVEL_KNOWN].map(refusedAt)).toEqual([["buckets.b", "tables.t"], ["tables.t"], []]);
+  expect([BASE_LEVEL, LEVEL_KNOWN].map(refusedAt)).toEqual([["roles.exact"], []]);
 });
 
 test("after each step, every user has only rights of the old or of the new configuration", async () => {

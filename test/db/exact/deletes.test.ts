@@ -1,23 +1,12 @@
 import { describe, expect, it } from "vitest";
-import { ABSENT_MAX, isTombstone, LASTING_MS, onceOf, TOMBSTONES_MAX } from "../../../crdt/index.ts";
+import { ABSENT_MAX, LASTING_MS, onceOf, TOMBSTONES_MAX } from "../../../crdt/index.ts";
 import { startOne } from "../../cluster/control-plane/clusters.ts";
 import { clientAt, numbered } from "../../cluster/placement/records-kit.ts";
 import type { SimCluster } from "../../sim/cluster.ts";
 import { newestState, setHome, settled } from "../../sim/homes.ts";
 import { moved } from "../../sim/moves.ts";
 import { get, ops } from "../../sim/scenarios/kit.ts";
-import {
-  assign,
-  feedOf,
-  field,
-  increment,
-  inScene,
-  REGIONS,
-  removeField,
-  rowsAt,
-  type Scene,
-  stayAtLevelFour,
-} from "./kit.ts";
+import { assign, feedOf, field, increment, inScene, REGIONS, removeField, rowsAt, type Scene } from "./kit.ts";
 
 // A delete removes exactly the counts that its writer saw, and a counter with bounds as a whole.
 
@@ -124,28 +113,6 @@ describe("a cart with 6 bottles is emptied while 1 is added, which leaves 1", ()
       await scene.heal();
       for (const node of c.names) expect(await counted(node)).toBe(6);
     }));
-
-  it("but 7 below feature level 5, where no node writes an id, an incarnation or a tombstone", () => {
-    stayAtLevelFour();
-    return inScene(async (scene, c) => {
-      await withSix(scene);
-      await scene.write("us1", "box", [field("stock", bound(5)), field("tags", { op: "add", elements: ["a"] })]);
-      await scene.replicate();
-      c.cutRegion("us");
-      await scene.delete("eu1", "cart", await scene.context("eu1", "cart"));
-      expect(rowsAt(c, "eu1").map(({ key }) => key)).toEqual(["box"]);
-      await scene.write("us1", "cart", bottles(1));
-      await scene.heal();
-      const context = await scene.context("eu1", "cart");
-      await scene.move();
-      await scene.shows("cart", { bottles: 7 });
-      const cells = ["cart", "box"].flatMap((key) => [...scene.row("eu1", key).cells.values()]);
-      expect(cells.filter((cell) => "id" in cell.content || cell.stamp.incarnations || isTombstone(cell))).toEqual([]);
-      const ask = clientAt(c, "eu1");
-      expect((await ask("DELETE /v1/kv/b/cart", undefined, context)).json.type).toBe("bad-context");
-      expect((await ask("POST /v1/batch?atomic", editOf(1, "cart", ["1"]))).json.type).toBe("level-not-final");
-    });
-  });
 });
 
 const bound = (value: number): object => ({ op: "bound", value, min: 0 });

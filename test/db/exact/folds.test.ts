@@ -8,7 +8,7 @@ import { clientAt } from "../../cluster/placement/records-kit.ts";
 import { withTables } from "../../cluster/placement/tables-kit.ts";
 import type { LogLine, SimCluster, SimClusterOptions } from "../../sim/cluster.ts";
 import { founded, nodesIn } from "../../sim/homes.ts";
-import { feedOf, increment, REGIONS, Scene, stayAtLevelFour } from "./kit.ts";
+import { feedOf, increment, REGIONS, Scene } from "./kit.ts";
 
 // Counters that fold in whole nodes, with a lag of seconds in place of 30 days.
 
@@ -123,7 +123,7 @@ it("an increment that a fold ignores shows in the log and in health, also after 
   );
 });
 
-it("nothing folds while an owner is unreachable, or below feature level 5", async () => {
+it("nothing folds while an owner is unreachable", async () => {
   await inScene(async (scene, c) => {
     await countInTurns(scene, 1);
     c.cutRegion("ap");
@@ -134,16 +134,6 @@ it("nothing folds while an owner is unreachable, or below feature level 5", asyn
     // A fold is no change of the record.
     expect([hasFold(scene), latest(cellsAt(scene)).stamp]).toMatchObject([true, { hlc, author, incarnations }]);
     expect(incarnationsOf(scene.row("eu1", "k"))).toEqual(incarnations);
-  });
-  stayAtLevelFour();
-  await inScene(async (scene) => {
-    for (const node of ["eu1", "us1", "eu1", "us1"]) {
-      scene.c.replica(node).actorRetirement.beginAnother();
-      await scene.write(node, "k", [increment(1)]);
-      await scene.c.kernel.sleep(3_000);
-    }
-    await scene.c.kernel.sleep(10_000);
-    expect([hasFold(scene), runsOf(cellsAt(scene), null).length]).toEqual([false, 4]);
   });
 });
 

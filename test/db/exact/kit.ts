@@ -1,10 +1,7 @@
-import { expect, onTestFinished, vi } from "vitest";
+import { expect } from "vitest";
 import { decodeRow, isTombstone, type Row, type TombstoneCell } from "../../../crdt/index.ts";
-import { ControlPlane } from "../../../src/cluster/control-plane/control-plane.ts";
-import type { ControlState } from "../../../src/core/metadata/state.ts";
 import { present } from "../../../src/kernel/assert.ts";
 import { isMarkKey } from "../../../src/kernel/device-mark-keys.ts";
-import { ReplicaSet } from "../../../src/replica/types/replica-set.ts";
 import type { MemoryRow } from "../../../src/storage/memory/image.ts";
 import type { Json } from "../../api/http/harness.ts";
 import { inCluster, startOne } from "../../cluster/control-plane/clusters.ts";
@@ -126,27 +123,4 @@ export async function feedOf(c: SimCluster, node: string, query: string): Promis
   await reader.cancel();
   const lines = Buffer.concat(chunks).toString().split("\n").slice(0, -1);
   return lines.filter((line) => line !== "").map((line) => JSON.parse(line));
-}
-
-/** Nodes see their cluster as it is until an upgrade to feature level 5 is finalized. Returns the function that ends this. */
-export function stayAtLevelFour(): () => void {
-  const agreed = Object.getOwnPropertyDescriptor(ControlPlane.prototype, "state")?.get;
-  const { agree } = ReplicaSet.prototype;
-  // Readers of the state compare it by identity.
-  const seen = new WeakMap<ControlState, ControlState>();
-  const spies = [
-    vi.spyOn(ControlPlane.prototype, "state", "get").mockImplementation(function (this: ControlPlane) {
-      const state: ControlState | null = agreed?.call(this);
-      if (state && !seen.has(state)) seen.set(state, { ...state, featureLevel: Math.min(state.featureLevel, 4) });
-      return (state && seen.get(state)) ?? null;
-    }),
-    vi.spyOn(ReplicaSet.prototype, "agree").mockImplementation(function (this: ReplicaSet, level) {
-      agree.call(this, level && Math.min(level, 4));
-    }),
-  ];
-  const end = (): void => {
-    for (const spy of spies) spy.mockRestore();
-  };
-  onTestFinished(end);
-  return end;
 }

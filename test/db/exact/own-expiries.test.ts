@@ -1,15 +1,14 @@
 import { expect, it } from "vitest";
 import { get } from "../../sim/scenarios/kit.ts";
-import { increment, inScene, type Scene, stayAtLevelFour } from "./kit.ts";
+import { increment, inScene, type Scene } from "./kit.ts";
 
 // Concurrent values with different TTLs keep their own expiry times.
 
 const expiryOf = async (scene: Scene, request: string, body?: unknown, node = "eu1"): Promise<string | null> =>
   (await scene.must(node, request, body)).headers.get("starling-expires");
 
-it.each(["now", "below the feature `lifetimes`"])("the winner of a conflict keeps its expiry time, %s", (when) => {
-  if (when !== "now") stayAtLevelFour();
-  return inScene(async (scene, c) => {
+it("the winner of a conflict keeps its expiry time", () =>
+  inScene(async (scene, c) => {
     await scene.must("eu1", "PUT /v1/policies/settled", { show: "lww", settle: true });
     await scene.replicate();
     c.cutRegion("us");
@@ -32,8 +31,7 @@ it.each(["now", "below the feature `lifetimes`"])("the winner of a conflict keep
       if (id) await scene.must("eu1", `POST /v1/conflicts/${id}/resolve`, { take: "shown" });
       expect([place, await expiryOf(scene, `GET /v1/kv/${place}`)]).toEqual([place, expires]);
     }
-  });
-});
+  }));
 
 it("an export and an import keep the parts of a counter that was created twice", () =>
   inScene(async (scene, c) => {

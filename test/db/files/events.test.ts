@@ -1,15 +1,12 @@
-import { expect, it, onTestFinished, vi } from "vitest";
-import { ControlPlane } from "../../../src/cluster/control-plane/control-plane.ts";
+import { expect, it } from "vitest";
 import { dropOf } from "../../../src/core/metadata/drops.ts";
-import type { ControlState } from "../../../src/core/metadata/state.ts";
 import { content, md5 } from "../../api/s3/client.ts";
 import { placesFor, placesWith, shardOf, sweepAll } from "../../api/s3/homes-kit.ts";
 import { newestState, nodesIn, setHome } from "../../sim/homes.ts";
-import { replicateAtLevelThree } from "../../sim/level-three.ts";
 import { beginMove, movesEnded } from "../../sim/moves.ts";
 import { attachOp, idOf, inField, quiet, withFiles } from "./kit.ts";
 
-// Files through what an operator does: a resharding, a move, a drop, and an upgrade that is not finalized.
+// Files survive a resharding and a move, and are removed by a drop.
 
 const BYTES = content("a");
 const IN_A_HOME = { nodes: nodesIn({ eu: 2, us: 1 }) };
@@ -111,61 +108,3 @@ it("the chunks of a dropped bucket's files and uploads go, with and without a ho
     expect(placesOf("a")).toEqual(placesFor(c, shardOf(c, "k", "other")));
     expect(await us.has("other/k", "a", BYTES)).toBe(true);
   }, IN_A_HOME));
-
-/** For the rest of this test, nodes see their cluster as it is until an upgrade from this level is finalized. */
-function stayAtLevel(featureLevel: number): void {
-  const agreed = Object.getOwnPropertyDescriptor(ControlPlane.prototype, "state")?.get;
-  // Readers of the state compare it by identity.
-  const seen = new WeakMap<ControlState, ControlState>();
-  const spy = vi.spyOn(ControlPlane.prototype, "state", "get").mockImplementation(function (this: ControlPlane) {
-    const state: ControlState | null = agreed?.call(this);
-    if (state && !seen.has(state)) seen.set(state, { ...state, featureLevel });
-    return (state && seen.get(state)) ?? null;
-  });
-  onTestFinished(() => spy.mockRestore());
-}
-
-it("below feature level 6, the list of parts offers no fragments, and they are refused", () => {
-  stayAtLevel(5);
-  return withFiles(
-    async ([eu]) => {
-      expect(await eu.fragment("b/k", "a", 0, BYTES, 0)).toBe("400 level-not-final");
-      expect(await eu.status("b/k", "a")).toStrictEqual({ parts: [], details: [] });
-    },
-    { nodes: nodesIn({ eu: 1 }) },
-  );
-});
-
-it("below feature level 4, uploads and attach are refused by name, and change nothing", () => {
-  stayAtLevel(3);
-  replicateAtLevelThree();
-  return withFiles(
-    async ([eu], c) => {
-      const versions = (): unknown =>
-        c
-          .replica("eu1")
-          .status()
-          .partitions.map(({ vector, digest }) => ({ vector, digest }));
-      const before = versions();
-      const upload = `/v1/uploads/b/k?upload=${idOf("a")}`;
-      const title = inField("title", { op: "assign", value: "t" });
-      const outcomes = [
-        await eu.part("b/k", "a", 0, BYTES),
-        await eu.tries(`GET ${upload}`),
-        await eu.tries(`DELETE ${upload}`),
-        await eu.tries("PUT /v1/files/b/k", BYTES),
-        await eu.ops("b/k", title, inField("photo", attachOp("a", BYTES.length))),
-        // An empty file needs no upload.
-        await eu.ops("b/k", attachOp("a", 0)),
-        await eu.tries("POST /v1/batch?atomic", {
-          items: [title, attachOp("a", 0)].map((op, n) => ({ action: "ops", bucket: "b", key: `k${n}`, ops: [op] })),
-        }),
-      ];
-      expect(outcomes).toEqual(outcomes.map(() => "400 level-not-final"));
-      expect([versions(), placesWith(c)]).toEqual([before, []]);
-      expect(await eu.ops("b/k", inField("$file", { op: "assign", value: idOf("a") }))).toBe("200");
-      expect(versions()).not.toEqual(before);
-    },
-    { nodes: nodesIn({ eu: 1 }) },
-  );
-});

@@ -1,6 +1,5 @@
 import { expect, test } from "vitest";
 import * as Y from "yjs";
-import { levelNeeded } from "../../../src/core/metadata/commands.ts";
 import { FIELDS_OF_RULE_MAX } from "../../../src/core/metadata/field-rules.ts";
 import { grantText } from "../../../src/security/auth/grant-text.ts";
 import { fillIn } from "../../../src/security/auth/key-rules.ts";
@@ -16,21 +15,11 @@ const MEMBER = [
   "delete(author={sub}):app/team/{groups}/",
 ].join(" ");
 
-function newShop(): Shop {
+test("a role reads back as it was written", async () => {
   const shop = new Shop(0);
-  shop.node.replica.owners.featureLevel = 4;
-  return shop;
-}
-
-test("a role reads back as it was written, and needs feature level 4", async () => {
-  const shop = newShop();
   await shop.setRole("member", MEMBER);
   const { roles } = await shop.admin("GET", "/v1/roles");
   expect(roles.at(-1).grants.map(grantText).join(" ")).toBe(MEMBER);
-  const levels = ["write:app/", "delete:app/", "write(a=unchanged):app/"].map((right) =>
-    levelNeeded({ kind: "set-role", grants: grantsOf(right) }),
-  );
-  expect(levels).toEqual([3, 4, 4]);
 });
 
 const many = (length: number, name = "f"): string =>
@@ -46,12 +35,12 @@ test.each([
   [many(FIELDS_OF_RULE_MAX + 1), "8"],
   [many(FIELDS_OF_RULE_MAX, "f".repeat(60)), "600 bytes"],
 ])("%s is refused", async (right, why) => {
-  const answer = await newShop().ask(DISK, { method: "PUT", path: "/v1/roles/r", body: { grants: grantsOf(right) } });
+  const answer = await new Shop(0).ask(DISK, { method: "PUT", path: "/v1/roles/r", body: { grants: grantsOf(right) } });
   expect([answer.status, await answer.text()]).toEqual([400, expect.stringContaining(why)]);
 });
 
 test("a trial knows the verbs, and says the conditions", async () => {
-  const shop = newShop();
+  const shop = new Shop(0);
   const tried = async (rights: string, verb: string): Promise<string> => {
     const cases = [{ as: "ada", claims: { groups: "red" }, verb, record: "app/team/red/x" }];
     const [verdict] = (await shop.admin("POST", "/v1/roles/r/try", { grants: grantsOf(rights), cases })).cases;
@@ -83,7 +72,7 @@ test.each([
   ["write(author={sub}):shop/", 404],
   ["create:shop/ update:shop/", 200],
 ])("an editor's socket with %s leaves a document that answers %i", async (rights, status) => {
-  const shop = newShop();
+  const shop = new Shop(0);
   const doc = new Y.Doc();
   doc.getText("text").insert(0, "x");
   const update = Y.encodeStateAsUpdate(doc);

@@ -11,7 +11,6 @@ const TEAMS =
 
 async function shopWith(rights: string, shards = 0): Promise<{ shop: Shop; token: string }> {
   const shop = new Shop(shards);
-  shop.node.replica.owners.featureLevel = 4;
   return { shop, token: await shop.token("member", rights) };
 }
 

@@ -33,7 +33,6 @@ export class Shop {
     const deps = { diskTokenHash: () => sha256(utf8(DISK)) };
     this.node = makeNode(0, { shards, config: { clients: "tokens" }, deps });
     this.other = makeNode(1, { shards });
-    for (const { replica } of [this.node, this.other]) replica.owners.featureLevel = 3;
   }
 
   ask(token: string, { method, path, body, headers }: Ask): Promise<Response> {

@@ -77,8 +77,6 @@ describe("a schema", () => {
     for (const [bucket, query, schema, status, why] of cases)
       for (const request of [`PUT /v1/schemas/${bucket}${query}`, `POST /v1/schemas/${bucket}/try${query}`])
         expect(await ask(node, request, schema), request).toMatchObject({ status, detail: expect.stringMatching(why) });
-    node.plane.seenAs = (state) => ({ ...state, featureLevel: 3 });
-    expect((await ask(node, `PUT ${APP}`, NUMBER)).detail).toMatch(/feature level 4/);
     expect(node.plane.state?.schemas.size).toBe(0);
   });
 
@@ -98,17 +96,6 @@ describe("a schema", () => {
     };
     expect(await statuses("9007199254740992")).toEqual([200, 422, 422]);
     expect(await statuses("9007199254740993")).toEqual([422, 200, 200]);
-  });
-
-  test("that older nodes can't compile, or would round, needs feature level 5", async () => {
-    const node = makeNode();
-    node.plane.seenAs = (state) => ({ ...state, featureLevel: 4 });
-    const newer = ['{"x-a":1}', '{"format":"int32"}', '{"pattern":"(?=a)"}', '{"patternProperties":{"\\\\@":false}}'];
-    for (const schema of [...newer, '{"enum":[]}', '{"items":{"enum":[[9007199254740993]]}}'])
-      for (const request of [`PUT ${APP}`, `POST ${APP}/try`])
-        expect((await ask(node, request, schema)).detail, schema).toMatch(/feature level 5/);
-    const older = { maximum: Number.MAX_VALUE, minimum: -Number.MAX_SAFE_INTEGER, pattern: "[(?=]", default: 2 ** 60 };
-    expect((await ask(node, `PUT ${APP}`, older)).status).toBe(200);
   });
 
   test("that an earlier release stored and this one refuses still applies, and health names it", async () => {

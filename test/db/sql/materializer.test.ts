@@ -4,7 +4,6 @@ import { Policies } from "../../../src/core/conflicts/policy.ts";
 import type { AgreedTable } from "../../../src/core/metadata/tables.ts";
 import { Materializer } from "../../../src/db/sql/materializer.ts";
 import type { TableMaterializer } from "../../../src/db/sql/table-state.ts";
-import { levelWith } from "../../../src/kernel/features.ts";
 import { seededRng } from "../../../src/kernel/rng.ts";
 import { openMemoryStore } from "../../../src/storage/memory/store.ts";
 import { type Member, put, ReplicaCluster } from "../../replica/cluster.ts";
@@ -68,7 +67,6 @@ it("a table shows all records of an atomic batch or none, however many others ch
     const member = await cluster.start("eu");
     const { replica } = member;
     const { kernel } = cluster;
-    replica.owners.featureLevel = 2;
     const balances = Array<number>(ACCOUNTS).fill(100);
     const account = (i: number) => put(`account-${i}`, String(balances[i]));
     expect(
@@ -115,7 +113,6 @@ it("a table's watermark and bound list no earlier runs, and the table resumes fr
   await cluster.kernel.run(async () => {
     const member = await cluster.start("eu");
     const { replica, node } = member;
-    replica.owners.featureLevel = levelWith("valueIds");
     const { keeper, files } = keep(member);
     for (let run = 0; run < 50; run++) {
       await replica.write(put("k", `${run}`));

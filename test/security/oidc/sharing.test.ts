@@ -1,6 +1,5 @@
 import { describe, expect, test } from "vitest";
 import { grantOf } from "../../../src/client/app/grants.ts";
-import { levelNeeded } from "../../../src/core/metadata/commands.ts";
 import { newlyShared, type Rights } from "../../../src/core/metadata/issuer-overlap.ts";
 import { sizesOf } from "../../../src/kernel/memory-sizes.ts";
 import { type Grant, RULES_OF_PATTERN_MAX } from "../../../src/security/auth/key-rules.ts";
@@ -16,7 +15,6 @@ const rule = (keyPattern: string): Grant => ({ verb: "write", bucketPrefix: "sho
 
 async function teams(grants = teamRules("shop")) {
   const shop = new Shop(0);
-  for (const { replica } of [shop.node, shop.other]) replica.owners.featureLevel = 4;
   const issuer = await withPersons(shop.node, grants);
   const [ada = "", bob = ""] = ["ada", "bob"].map((name) => issuer.token(name, { email: `${name}@x.test/%` }));
   const change = (name: string, body: unknown): Promise<Json> =>
@@ -190,10 +188,6 @@ test("a trial takes the caller's sets from the case, and refuses to guess them",
 });
 
 describe("roles that name sets", () => {
-  test("need feature level 4", () => {
-    expect(levelNeeded({ kind: "set-role", grants: teamRules("shop") })).toBe(4);
-  });
-
   test.each([
     ["a/{iss}/{sub in members/}/", "a/{iss}/{sub in members/}/", /in the same sets/],
     ["a/{sub in members/}/", "b/{email in members/}/", /in the same sets/],
