@@ -4,7 +4,7 @@ import { content, md5 } from "../../api/s3/client.ts";
 import { placesFor, placesWith, shardOf, sweepAll } from "../../api/s3/homes-kit.ts";
 import { newestState, nodesIn, setHome } from "../../sim/homes.ts";
 import { beginMove, movesEnded } from "../../sim/moves.ts";
-import { attachOp, idOf, inField, quiet, withFiles } from "./kit.ts";
+import { attachOp, inField, quiet, withFiles } from "./kit.ts";
 
 // Files survive a resharding and a move, and are removed by a drop.
 
