@@ -132,6 +132,17 @@ describe("a cluster below the base level", () => {
       expect(c.names.map((node) => levelAt(c, node))).toEqual([BASE_LEVEL, BASE_LEVEL, BASE_LEVEL]);
     }));
 
+  it("sells the stock of the old release once it is open", () =>
+    afterOldRelease(async (c) => {
+      await c.startAll();
+      await expectOpen(c);
+      for (const bucket of BUCKETS) {
+        for (const node of c.names)
+          await write(c, node, `POST /v1/ops/${bucket}/stock?w=all`, { ops: [{ op: "decrement", by: 30 }] });
+        expect((await clientAt(c, "eu")(`GET /v1/kv/${bucket}/stock`)).json).toBe(0);
+      }
+    }));
+
   it("opens once a lost member is removed", () =>
     afterOldRelease(async (c) => {
       for (const node of ["eu", "us"]) await startOne(c, node);

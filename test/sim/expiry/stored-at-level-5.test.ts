@@ -80,7 +80,8 @@ const STORED: Readonly<Record<string, readonly [Story, string]>> = {
 /** Writes after the upgrade follow the rules of one server. */
 const CHANGED: Readonly<Record<string, readonly [Story, string]>> = {
   "an increment keeps the TTL": [{ first: "increment @50", later: "INCR K" }, "2 | 2 | - | -"],
-  "a sale keeps the TTL": [{ first: "bound @50", later: "take" }, "89 | 89 | - | -"],
+  // The recorded shares belong to runs that these disks don't know, so only a new delivery can be sold.
+  "a sale keeps the TTL": [{ first: "bound @50", later: "increment; increment; take" }, "91 | 91 | - | -"],
   "an element keeps the TTL": [{ first: "add @40", later: "SADD K y" }, '["x","y"] | - | - | -'],
   "a field keeps a changed TTL": [
     { first: "field @60; ttl @40", later: "HSET K g y" },
