@@ -20,7 +20,7 @@ import {
   noteDuplicates,
   sharedBy,
 } from "../../../crdt/index.ts";
-import { InputError } from "../../kernel/assert.ts";
+import { InputError, present } from "../../kernel/assert.ts";
 import { equalBytes, toHex } from "../../kernel/bytes.ts";
 import type { RowKey, StoredRow } from "../../storage/store.ts";
 import { addedSince, owedIn } from "../old-formats/old-entries.ts";
@@ -161,19 +161,20 @@ export function noteTaken(row: OpenRow, receipt: Receipt, vector: VersionVector,
   // of arrival.
   if (all.some(hasOwnValues)) {
     if (all.length <= 2 || !row.copies) return false;
-    const stretches = all.flatMap(({ actor, counted }) => counted.map((sums) => ({ ...sums, actor })));
-    forgetDuplicates(
-      row,
-      all,
-      stretches,
-      all.flatMap(({ changed }) => changed),
-    );
+    forgetReceipt(row, receipt);
     return true;
   }
   if (here.some(({ values }) => values === "owed")) return false;
   const groups = groupsOf(here).filter((group) => group.length > 1);
   for (const group of groups) noteGroup(row, group, isRestored);
   return groups.length > 0;
+}
+
+/** Makes each entry of the receipt count by itself in the row. */
+export function forgetReceipt(row: OpenRow, { duplicates }: Receipt): void {
+  const stretches = duplicates.flatMap(({ actor, counted }) => counted.map((sums) => ({ ...sums, actor })));
+  const changes = duplicates.flatMap(({ changed }) => changed);
+  forgetDuplicates(row, duplicates, stretches, changes);
 }
 
 /** @param here entries of one request that have written the same values */
@@ -254,13 +255,17 @@ export class Receipts {
     if (!known) return this.#write(id, place, receipt);
     const joined = joinReceipts(known, receipt);
     if (joined.duplicates.length === known.duplicates.length) return known;
-    const [surviving, ...others] = joined.duplicates;
     const isOwed = joined.duplicates.some(({ values }) => values === "owed");
-    if (!surviving || !isOwed) return this.#write(id, place, joined);
+    if (!isOwed) return this.#write(id, place, joined);
+    return this.keepFirst(place, { ...joined, idempotencyKey: receipt.idempotencyKey });
+  }
+
+  /** Stores the receipt with only its first duplicate, and notes the others as to be undone. */
+  keepFirst(place: KeyLocation, { idempotencyKey, duplicates: [first, ...others] }: Receipt): Receipt {
+    const surviving: ReceiptDuplicate = { ...present(first, "a request counts by some entry"), values: "owed" };
     const after = { actor: surviving.actor, seq: surviving.last };
-    for (const duplicate of others)
-      this.#doubled.push({ place, duplicate, idempotencyKey: receipt.idempotencyKey, after });
-    return this.#write(id, place, { idempotencyKey: receipt.idempotencyKey, duplicates: [surviving] });
+    for (const duplicate of others) this.#doubled.push({ place, duplicate, idempotencyKey, after });
+    return this.#write(requestAt(place, idempotencyKey), place, { idempotencyKey, duplicates: [surviving] });
   }
 
   #write(id: string, place: KeyLocation, receipt: Receipt): Receipt {

@@ -1,10 +1,19 @@
-import type { Dot, Op, Row } from "../../../crdt/index.ts";
-import { compareDots, countingFor, dotKey, planRecord, slotTypeOf, withoutHidden } from "../../../crdt/index.ts";
+import type { Dot, Entry, Op, Row } from "../../../crdt/index.ts";
+import {
+  compareDots,
+  countingFor,
+  dotKey,
+  isValue,
+  openRow,
+  planRecord,
+  slotTypeOf,
+  withoutHidden,
+} from "../../../crdt/index.ts";
 import { InputError } from "../../kernel/assert.ts";
 import { toHex } from "../../kernel/bytes.ts";
 import { type ActorId, type NodeId, nodeOfActor } from "../../kernel/ids.ts";
-import type { Doubled } from "../idempotency/deduplication.ts";
-import type { ReceiptDuplicate } from "../idempotency/receipt-fields.ts";
+import { type Doubled, forgetReceipt } from "../idempotency/deduplication.ts";
+import type { Receipt, ReceiptDuplicate } from "../idempotency/receipt-fields.ts";
 import { rowId } from "../rows/row-ids.ts";
 import type { Authorship } from "../types/records.ts";
 import { together } from "../write/atomic-writes.ts";
@@ -44,6 +53,27 @@ export function compensateDuplicates(batch: Transaction, node: NodeId, authorOf:
   }
 }
 
+export function isCompensation({ stamp: { author, reason }, after }: Entry): boolean {
+  return after !== undefined && author === TAKEN_BACK.author && reason === TAKEN_BACK.reason;
+}
+
+/** A node without an old receipt can't tell that two old entries will be compensated, and counts them as one value. It
+ *  must stop that when the compensation arrives, or the request would not count at all.
+ *  @param receipts the receipts of the entry's record */
+export function noteCompensation(batch: Transaction, entry: Entry, receipts: readonly Receipt[]): void {
+  const working = batch.rowOf(rowId(entry));
+  const isSurviving = ({ actor, last }: ReceiptDuplicate): boolean =>
+    actor === entry.after?.actor && last === entry.after.seq;
+  const receipt = receipts.find(({ duplicates }) => duplicates.some(isSurviving));
+  if (!receipt || receipt.duplicates.find(isSurviving)?.values === "owed") return;
+  const row = openRow(working.row);
+  forgetReceipt(row, receipt);
+  batch.changeRow(working, row);
+  const writer = nodeOfActor(entry.actor);
+  const duplicates = receipt.duplicates.filter((one) => isSurviving(one) || nodeOfActor(one.actor) !== writer);
+  batch.receipts.keepFirst(working.place, { ...receipt, duplicates });
+}
+
 function takeBack(batch: Transaction, { place, duplicate, after }: Doubled, author: Author): void {
   const working = batch.rowOf(rowId(place));
   const plan = planCompensation(working.row, duplicate, author.actor, author.mayCountFor);
@@ -60,9 +90,9 @@ function planCompensation(
 ): ReturnType<typeof planRecord> {
   const row = withoutHidden({ cells: stored.cells, stubs: stored.stubs });
   const isOfDuplicate = (dot: Dot): boolean => dot.actor === actor && dot.seq >= first && dot.seq <= last;
-  const own = [...row.cells.values()].filter(
-    ({ dot, content }) => isOfDuplicate(dot) && !["counter", "bounded", "document"].includes(slotTypeOf(content)),
-  );
+  const own = [...row.cells.values()]
+    .filter((cell) => isOfDuplicate(cell.dot) && isValue(cell))
+    .filter(({ content }) => !["counter", "bounded", "document"].includes(slotTypeOf(content)));
   const subtract = (path: readonly string[], by: bigint): Op => {
     return { path, slot: { op: "increment", by: -by, isOwed: true } };
   };
@@ -73,9 +103,9 @@ function planCompensation(
   for (const { path, dot, content } of row.cells.values())
     if (content.kind === "share" && isOfDuplicate(content.name ?? dot))
       ops.push({ path, slot: { op: "unbound", share: content.name ?? dot } });
-  const { adds, removes } = tryPlan(row, countingFor(row, ops, mayCountFor), by);
+  const { adds, removes, lifetimes = [] } = tryPlan(row, countingFor(row, ops, mayCountFor), by);
   const removed = new Map<string, Dot>([...removes, ...own.map(({ dot }) => dot)].map((dot) => [dotKey(dot), dot]));
-  return { adds, removes: [...removed.values()].sort(compareDots) };
+  return { adds, removes: [...removed.values()].sort(compareDots), lifetimes };
 }
 
 /** If the counter is gone or became something else, there is nothing to subtract from. */

@@ -1,4 +1,14 @@
-import { type Dot, type Entry, type Hlc, MAX_REMOVES, needsIncarnations, type Stamp } from "../../../crdt/index.ts";
+import {
+  type Dot,
+  type Entry,
+  type Hlc,
+  idOfDot,
+  MAX_REMOVES,
+  needsIncarnations,
+  type RecordPlan,
+  type Stamp,
+  withLifetimes,
+} from "../../../crdt/index.ts";
 import type { ActorId } from "../../kernel/ids.ts";
 import type { ClientWrite, Write } from "../types/records.ts";
 import { Unavailable } from "../types/unavailable.ts";
@@ -54,15 +64,16 @@ export function stampInRecord(
 export function writeOwn(
   batch: Transaction,
   working: WorkingRow,
-  plan: Pick<Entry, "adds" | "removes" | "after">,
+  { lifetimes = [], ...plan }: Pick<Entry, "adds" | "removes" | "after"> & Pick<RecordPlan, "lifetimes">,
   author: Author,
 ): Entry | null {
   if (plan.adds.length === 0 && plan.removes.length === 0) return null;
   const { bucket, key, partition } = working.place;
   const { actor } = author;
-  const stamp = stampInRecord(batch, working, author.stampOf(batch.hlc), plan.adds, author);
-  batch.hlc = stamp.hlc;
+  const inRecord = stampInRecord(batch, working, author.stampOf(batch.hlc), plan.adds, author);
+  batch.hlc = inRecord.hlc;
   const first = batch.state(partition).vector.seq(actor) + 1;
+  const stamp = withLifetimes(inRecord, plan.adds, lifetimes, () => idOfDot({ actor, seq: first }));
   return applyInParts(batch, working, { actor, first, bucket, key, ...plan, stamp }, []);
 }
 

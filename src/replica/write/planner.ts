@@ -23,7 +23,7 @@ import { expiryDotsOf } from "../expiry/expiry-filter.ts";
 import { resolveDuplicateCycles } from "../idempotency/duplicate-cycles.ts";
 import { leavesCounters, outlivedDeletes, outlivedEnds, outlivesEnds } from "../idempotency/duplicate-deletes.ts";
 import type { Receipt } from "../idempotency/receipts.ts";
-import { compensateDuplicates } from "../old-formats/compensation.ts";
+import { compensateDuplicates, isCompensation, noteCompensation } from "../old-formats/compensation.ts";
 import type { KeyLocation } from "../rows/row-ids.ts";
 import { rowId } from "../rows/row-ids.ts";
 import type { Program } from "../types/program.ts";
@@ -135,6 +135,7 @@ export class Planner {
         completions.push(() => job.done(results));
       }
     }
+    for (const entry of entries) if (isCompensation(entry)) await this.#noteCompensation(batch, entry);
     await this.resolveDuplicates(batch);
     return completions;
   }
@@ -143,6 +144,11 @@ export class Planner {
   async resolveDuplicates(batch: Transaction): Promise<void> {
     await this.#completeRemovals(batch);
     await this.#resolveCycles(batch);
+  }
+
+  async #noteCompensation(batch: Transaction, entry: Entry): Promise<void> {
+    noteCompensation(batch, entry, (await this.#receipts.allOf(batch, batch.rowOf(rowId(entry)))) ?? []);
+    if (!this.#options.isReplaying) this.takeBackDoubled(batch);
   }
 
   /** Applies deletes and TTLs to the duplicates of a request that their writers had not seen. */

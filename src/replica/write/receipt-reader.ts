@@ -4,7 +4,7 @@ import type { RowKey, Store } from "../../storage/store.ts";
 import { joinReceipts } from "../idempotency/deduplication.ts";
 import { RECEIPTS_MAX } from "../idempotency/duplicate-cycles.ts";
 import { keysOfDuplicates, keysOfRequest, type Receipt, readReceipt, receiptBuckets } from "../idempotency/receipts.ts";
-import { OldReceiptProbe } from "../old-formats/old-receipts.ts";
+import { OldReceiptProbe, oldBuckets } from "../old-formats/old-receipts.ts";
 import { auxPrefix } from "../rows/aux-rows.ts";
 import type { Write } from "../types/records.ts";
 import type { Transaction, WorkingRow } from "./transaction.ts";
@@ -50,7 +50,9 @@ export class ReceiptReader {
       let known: Receipt | null = null;
       for (const end = at + keys.length; at < end; at++) {
         const receipt = this.#receiptIn(record, rows[at]?.body);
-        if (receipt) known = known ? joinReceipts(known, receipt) : receipt;
+        // An old receipt stays when a later one replaces it, and may name a duplicate that was undone since.
+        if (!receipt || (known && oldBuckets.includes(sought[at]?.bucket ?? ""))) continue;
+        known = known ? joinReceipts(known, receipt) : receipt;
       }
       if (known) batch.receipts.learn(record, known);
     }

@@ -42,7 +42,7 @@ import { mergeRows } from "../escrow/merge-index.ts";
 import type { ExpiryFilter } from "../expiry/expiry-filter.ts";
 import type { FoldSchedule } from "../gc/fold-schedule.ts";
 import { tombstoneRows } from "../gc/tombstone-index.ts";
-import { noteTaken, Receipts, receiptOf } from "../idempotency/deduplication.ts";
+import { forgetReceipt, noteTaken, Receipts, receiptOf } from "../idempotency/deduplication.ts";
 import type { Removal } from "../idempotency/duplicate-deletes.ts";
 import type { Receipt } from "../idempotency/receipts.ts";
 import { rowWeight } from "../rows/cell-weight.ts";
@@ -298,10 +298,16 @@ export class Transaction {
     });
   }
 
-  /** Records a request, so that it is applied once even if several nodes accepted it. Returns whether the row now has
-   *  duplicates of it. */
+  /** Records a request, so that it is applied once even if several nodes accepted it. Returns whether the row's
+   *  duplicates may have changed. */
   noteReceipt(place: KeyLocation, row: OpenRow, receipt: Receipt, isRestored?: IsRestored): boolean {
+    const before = row.copies && this.receipts.get(place, receipt.idempotencyKey);
     const known = this.receipts.note(place, receipt);
+    // An old entry has arrived, so all duplicates but one are undone (old-formats/compensation.ts).
+    if (before && before.duplicates.length > known.duplicates.length) {
+      forgetReceipt(row, before);
+      return true;
+    }
     if (known.duplicates.length < 2) return false;
     return noteTaken(row, known, stateOfLeaf(this.stateNow(place.partition), place.leaf).vector, isRestored);
   }
