@@ -2,7 +2,6 @@ import { expect, test } from "vitest";
 import type { Content } from "../../crdt/content.ts";
 import { countedAgain, counter } from "../../crdt/counter.ts";
 import { rejoined, splitAtDuplicates } from "../../crdt/duplicate-rewrites.ts";
-import { levelWith } from "../../src/kernel/features.ts";
 import type { ActorId } from "../../src/kernel/ids.ts";
 
 const [A, B] = ["a@1.00000000", "b@1.00000000"] as [ActorId, ActorId];
@@ -27,7 +26,7 @@ test.each([
 ])("sums of %d with %d cancelled count once after a split, also if the whole run turns up again", (plus, cancelled) => {
   const whole = past(plus, cancelled);
   const split = splitAtDuplicates(whole, [], COPIES);
-  const movedAgain = countedAgain(cellsOf(split), levelWith("pastSums"));
+  const movedAgain = countedAgain(cellsOf(split));
   for (const contents of [[split], [split, split], [split, whole], [...movedAgain, past(plus)]])
     expect(counter.show(cellsOf(...contents) as never)).toBe(plus - cancelled);
   expect(counter.show(cellsOf(...movedAgain, past(plus + 1n)) as never)).toBe(plus - cancelled + 1n);

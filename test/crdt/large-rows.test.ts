@@ -190,7 +190,7 @@ const laws = [
     (all, ops) => {
       const plan = (row: Row): string => {
         try {
-          return literal(planWrite(row, ops, "blind", ACTORS[0] as (typeof ACTORS)[number], 2));
+          return literal(planWrite(row, ops, "blind", ACTORS[0] as (typeof ACTORS)[number]));
         } catch (error) {
           if (error instanceof InputError) return `${error.slug}: ${error.message}`;
           throw error;
@@ -267,6 +267,6 @@ describe("large rows", () => {
       },
     };
     const ops = Array.from({ length: 50 }, (_, n): Op => ({ path: [`field ${n}`], slot: { op: "enable" } }));
-    expect([planWrite(large([]), ops, [dot], dot.actor, 1).adds.length, reads]).toEqual([50, 1]);
+    expect([planWrite(large([]), ops, [dot], dot.actor).adds.length, reads]).toEqual([50, 1]);
   });
 });

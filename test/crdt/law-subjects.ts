@@ -14,6 +14,7 @@ import {
 import type { LawSubject, LawTools } from "../../crdt/replicas.test-kit.ts";
 import { assertNever } from "../../src/kernel/assert.ts";
 import { toHex } from "../../src/kernel/bytes.ts";
+import { planByDots } from "./dot-expiry-writer.ts";
 import { NaiveTwin } from "./twin.ts";
 
 /** Cases for each law. The long run: LAW_RUNS=10000 npx vitest run test/crdt */
@@ -174,18 +175,23 @@ const map: LawSubject = {
   isOwn: ({ path }) => path.length > 0,
 };
 
-/** Records of any type that end, with writes that say, keep and take back when: times are few, so that they meet. */
+/** Records of any type with writes that set, keep and remove a TTL. There are few different times, so that they meet.
+ *  The twin knows only TTLs by dots. test/sim/serial-order checks the meaning of the current form. */
 const mortal: LawSubject = {
-  name: "records that end",
+  name: "records with TTLs",
   request: (draw, row) => subjectFor(row, draw).request(draw, row),
   update: (draw, row) => subjectFor(row, draw).update(draw, row),
-  isOwn: ({ content }) => content.kind === "expiry",
+  isOwn: ({ content }, { expiries }) => content.kind === "expiry" || expiries !== undefined,
+  hasNoTwin: true,
   wish: (draw) => {
     const nowMs = draw(8);
     const first = draw(4) === 0 ? { firstEndMs: nowMs + 1 + draw(4) } : {};
     return { nowMs, ...first, ...(draw(2) === 0 && { endMs: draw(4) === 0 ? null : nowMs + 1 + draw(8) }) };
   },
 };
+
+/** The same records as feature levels below 6 have stored them. */
+const mortalByDots: LawSubject = { ...mortal, name: "records with TTLs by dots", plan: planByDots, hasNoTwin: false };
 
 /** Mostly of the type that is there: the others would refuse to write. */
 function subjectFor(row: Row, draw: Draw): LawSubject {
@@ -194,7 +200,7 @@ function subjectFor(row: Row, draw: Draw): LawSubject {
   return there.path.length > 0 ? map : subjects[slotTypeOf(there.content)];
 }
 
-export const subjects: Readonly<Record<SlotName | "map" | "mortal", LawSubject>> = {
+export const subjects: Readonly<Record<SlotName | "map" | "mortal" | "mortalByDots", LawSubject>> = {
   register: subjectOf("register"),
   counter: subjectOf("counter"),
   bounded: withBounds,
@@ -203,4 +209,5 @@ export const subjects: Readonly<Record<SlotName | "map" | "mortal", LawSubject>>
   document: subjectOf("document"),
   map,
   mortal,
+  mortalByDots,
 };

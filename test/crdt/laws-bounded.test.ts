@@ -138,7 +138,7 @@ class Shop {
     const node = this.#node(at);
     const row = node.row("k");
     const ops = withReserves<Op>(row, () => row, [{ path: [], slot }]);
-    const plan = planWrite(row, ops, "blind", node.actor, 2);
+    const plan = planWrite(row, ops, "blind", node.actor);
     if (plan.adds.length === 0) return;
     const [first, ms] = [node.state.vector.seq(node.actor) + 1, node.log.length];
     const stamp = { hlc: { ms, counter: at }, author: "a", suspect: false };

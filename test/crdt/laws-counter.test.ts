@@ -12,7 +12,7 @@ describe("laws of the counter", () => {
     const [us, eu] = [parseNodeId("us"), parseNodeId("eu")];
     const node = new Replica(makeActorId(us, 1, 1), null);
     const entryOf = (ops: readonly Op[], seen: Parameters<typeof planWrite>[2]): Entry => {
-      const plan = planWrite(node.row("k"), ops, seen, node.actor, 2);
+      const plan = planWrite(node.row("k"), ops, seen, node.actor);
       const [first, ms] = [node.state.vector.seq(node.actor) + 1, node.log.length];
       const stamp = { hlc: { ms, counter: 0 }, author: "a", suspect: false };
       return { actor: node.actor, first, bucket: "b", key: "k", ...plan, stamp };

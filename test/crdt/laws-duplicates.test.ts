@@ -41,7 +41,7 @@ class Node {
   /** What a client asks for, or asks for again. A request that counts here isn't taken. */
   ask(name: string, op: Op): void {
     if (this.taken.has(name)) return;
-    const plan = planWrite(withoutDuplicates(this.row), [op], "blind", this.#actor, 3);
+    const plan = planWrite(withoutDuplicates(this.row), [op], "blind", this.#actor);
     const first = this.state.vector.seq(this.#actor) + 1;
     const stamp = { hlc: { ms: first, counter: 0 }, author: "a", suspect: false };
     const request = { id: utf8(name.padEnd(16)), body: utf8("12345678") };

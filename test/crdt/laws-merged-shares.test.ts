@@ -7,16 +7,13 @@ import {
   boundedIn,
   type Cell,
   countersToMerge,
-  countingFor,
   dotKey,
-  planWrite,
   type Row,
   takenBy,
 } from "../../crdt/index.ts";
 import { NEVER } from "../../crdt/phases.ts";
 import { EMPTY_TOMBSTONE } from "../../crdt/tombstone.ts";
 import { present } from "../../src/kernel/assert.ts";
-import { levelWith } from "../../src/kernel/features.ts";
 import { parseNodeId } from "../../src/kernel/ids.ts";
 import { seededRng } from "../../src/kernel/rng.ts";
 import { planBeside } from "../../src/replica/migration/plan.ts";
@@ -62,7 +59,7 @@ describe("a counter with bounds whose nodes merge their shares", () => {
 });
 
 /** A node whose first run has created a counter of 10, and whose second run has added 5. Returns its row before and after the merge. */
-function mergedOnce(): { readonly before: Row; readonly after: Row; readonly second: Cell; readonly run: Run } {
+function mergedOnce(): { readonly before: Row; readonly after: Row; readonly second: Cell } {
   const [node, disk] = [parseNodeId("a"), new Disk()];
   new Run(node, 0, disk).write({ op: "bound", value: 10n, min: 0n, max: null, id: 7 });
   const run = new Run(node, 1, disk);
@@ -71,19 +68,12 @@ function mergedOnce(): { readonly before: Row; readonly after: Row; readonly sec
   run.isLevel = true;
   for (let step = 0; step < 3; step++) run.write({ op: "merge", stable: run.cells });
   expect([run.cells.length, countersToMerge(disk.row, node)]).toEqual([1, []]);
-  return { before, after: disk.row, second, run };
+  return { before, after: disk.row, second };
 }
 
 const withCell = (row: Row, cell: Cell): Row => ({ ...row, cells: new Map([...row.cells, [dotKey(cell.dot), cell]]) });
 
 describe("a merge of shares", () => {
-  it("writes nothing below the feature level that can read it", () => {
-    const { before, run } = mergedOnce();
-    const ops = countingFor(before, [{ path: [], slot: { op: "merge", stable: [] } }], run.mayCountFor);
-    const adds = (level: number): number => planWrite(before, ops, "blind", run.actor, level).adds.length;
-    expect([adds(levelWith("shareMerges") - 1), adds(levelWith("shareMerges"))]).toEqual([0, 2]);
-  });
-
   it("adds nothing to what a concurrent delete has taken", () => {
     const { before, after, second } = mergedOnce();
     const stock = { value: 15n, shares: [...before.cells.values()].flatMap((cell) => amountIn(cell, [cell])) };

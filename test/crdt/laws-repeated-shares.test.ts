@@ -74,7 +74,7 @@ class Node {
       (run) => run === this.actor,
       this.#hasAllHeard,
     );
-    const { adds, removes } = planWrite(withoutDuplicates(this.row), ops, "blind", this.actor, 3);
+    const { adds, removes } = planWrite(withoutDuplicates(this.row), ops, "blind", this.actor);
     if (adds.length + removes.length === 0) return false;
     const shared = sharedBy(this.row, adds);
     const first = this.state.vector.seq(this.actor) + 1;

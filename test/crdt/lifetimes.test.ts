@@ -34,11 +34,11 @@ import {
 import { Replica } from "../../crdt/replicas.test-kit.ts";
 import { project } from "../../src/core/conflicts/projection.ts";
 import { fromUtf8, utf8 } from "../../src/kernel/bytes.ts";
-import { LEVEL_KNOWN, levelWith } from "../../src/kernel/features.ts";
 import { makeActorId, parseNodeId } from "../../src/kernel/ids.ts";
 import { seededRng } from "../../src/kernel/rng.ts";
 import { valuesToCarry } from "../../src/replica/migration/values.ts";
 import { seedsFor } from "../seed.ts";
+import { planByDots } from "./dot-expiry-writer.ts";
 
 // The rules of crdt/ttl.ts on single rows. test/sim/serial-order judges the same rules through whole nodes.
 
@@ -56,7 +56,8 @@ const DELETE: Op[] = [{ path: [], removeAll: true }];
 
 class Node {
   readonly replica: Replica;
-  level = LEVEL_KNOWN;
+  /** The feature level whose stored form this node writes. Level 2 has no incarnations, and 5 has no lifetimes. */
+  level: 2 | 5 | 6 = 6;
   /** How far this node's stamps are ahead of the time. */
   aheadMs = 0;
 
@@ -71,17 +72,13 @@ class Node {
   write(nowMs: number, ops: readonly Op[], wish: Partial<LifeWish> = {}): this {
     const { actor, state } = this.replica;
     const ttl = { nowMs, sure: unsure, ...wish };
-    const {
-      adds,
-      removes,
-      lifetimes = [],
-      sureMs,
-    } = planRecord(withoutHidden(this.row), ops, "blind", actor, this.level, ttl);
+    const plan = this.level === 6 ? planRecord : planByDots;
+    const { adds, removes, lifetimes = [], sureMs } = plan(withoutHidden(this.row), ops, "blind", actor, ttl);
     const first = state.vector.seq(actor) + 1;
     const id = () => idOfDot({ actor, seq: first });
     const hlc = { ms: nowMs + this.aheadMs, counter: first };
     const bare = withSureTime({ hlc, author: "", suspect: false }, sureMs);
-    const isNamed = this.level >= levelWith("valueIds") && needsIncarnations(adds);
+    const isNamed = this.level >= 5 && needsIncarnations(adds);
     const incarnations = isNamed ? incarnationsAfter(this.#shown(nowMs), id) : undefined;
     const stamp = withLifetimes(incarnations ? withIncarnations(bare, incarnations) : bare, adds, lifetimes, id);
     const entry = { actor, first, bucket: "b", key: "k", adds, removes, stamp };
@@ -151,7 +148,7 @@ describe("a change of the TTL", () => {
     sync(eu.write(0, [], { endMs: 60 }), us.write(70, increment(1)));
     const source = { row: eu.write(100, increment(1)).row, parts: new Map(), doubled: [], ended: new Set<string>() };
     const { actor } = eu.replica;
-    const cells = valuesToCarry({ ...source, featureLevel: LEVEL_KNOWN }, actor).map(({ path, content, stamp }, at) => {
+    const cells = valuesToCarry(source, actor).map(({ path, content, stamp }, at) => {
       const dot = { actor, seq: at + 1 };
       return [dotKey(dot), { dot, path, content, stamp }] as const;
     });
@@ -219,9 +216,9 @@ describe("a change of the TTL", () => {
 describe("a record whose expiry covers dots", () => {
   const stored = (): [Node, Node] => {
     const [eu, us] = [new Node("eu"), new Node("us")];
-    eu.level = levelWith("valueIds");
+    eu.level = 5;
     sync(eu.write(0, add("a"), { endMs: 60 }), us);
-    eu.level = LEVEL_KNOWN;
+    eu.level = 6;
     return [eu, us];
   };
 
@@ -236,12 +233,12 @@ describe("a record whose expiry covers dots", () => {
     expect([eu.shows(29, 30), lifeOf(eu.row)?.byDots]).toEqual([["a b", null], null]);
   });
 
-  /** A node that has lost its disk doesn't know the feature level, and extends a TTL after the end of a change. */
+  /** A node of 0.2.0 that has lost its disk writes the old form. It extends a TTL after the end of a change. */
   const extended = (): Node => {
-    const level = levelWith("expiry");
-    const eu = Object.assign(new Node("eu"), { level }).write(0, add("a"), { endMs: 60 });
-    const emptied = Object.assign(new Node("us"), { level });
-    eu.level = LEVEL_KNOWN;
+    const [eu, emptied] = [new Node("eu"), new Node("us")];
+    [eu.level, emptied.level] = [2, 2];
+    eu.write(0, add("a"), { endMs: 60 });
+    eu.level = 6;
     emptied.write(40, add("b"), { endMs: 60 }).write(55, add("c"), { endMs: 200 });
     sync(eu.write(10, [], { endMs: 30 }), emptied);
     return eu;
@@ -260,7 +257,7 @@ describe("a record whose expiry covers dots", () => {
 
 describe("a PUT with a TTL", () => {
   it("stores fewer bytes than with an expiry cell, and is never read as a plain value", () => {
-    const [before, now] = [levelWith("valueIds"), LEVEL_KNOWN].map((level) => {
+    const [before, now] = ([5, 6] as const).map((level) => {
       const node = Object.assign(new Node("eu"), { level });
       for (const text of ["a", "b"]) node.write(1.9e12, put(text), { endMs: 1.9e12 + 60_000 });
       return encodeRow(node.row);
@@ -305,7 +302,7 @@ it("a write to a large record with a TTL reads few of its values", () => {
   });
   const row = closeRow({ cells: new Map(watched), stubs: new Map() });
   const write = () => {
-    planRecord(row, add("new"), "blind", eu.replica.actor, LEVEL_KNOWN, { nowMs: 2, endMs: 70 });
+    planRecord(row, add("new"), "blind", eu.replica.actor, { nowMs: 2, endMs: 70 });
     expect(endsOf(row)).toEqual([60]);
   };
   write();
@@ -321,10 +318,14 @@ describe("a reset", () => {
     expect([eu.shows(2), isPresent(eu.row), garbageIn(eu.row).hidden.length]).toEqual([[null], false, 1]);
   });
 
-  it("of an earlier level shows by itself, also after a second reset", () => {
+  it("that a level below 6 has stored shows by itself, also after a second reset", () => {
     const [eu, us] = sharing(increment(5));
-    us.level = levelWith("valueIds");
-    sync(eu.write(1, DELETE), us.write(1, RESET));
+    const { actor } = us.replica;
+    const seen = [{ actor: eu.replica.actor, base: 1, plus: 5n, minus: 0n }];
+    const adds = [{ path: [], content: { kind: "reset", seen } } as const];
+    const stamp = { hlc: { ms: 1, counter: 0 }, author: "", suspect: false };
+    us.replica.receive({ actor, first: 1, bucket: "b", key: "k", adds, removes: [], stamp });
+    sync(eu.write(1, DELETE), us);
     expect(eu.write(2, RESET).shows(3)).toEqual([0]);
   });
 

@@ -202,7 +202,7 @@ function requestOf({ op, values, seen }: ModelWrite): { ops: Op[]; dots: "blind"
 function newEntry(p: P, actor: number, write: ModelWrite): ModelEntry {
   const { ops, dots } = requestOf(write);
   const { host } = p;
-  const plan = planWrite(host.row(keyOf(write.key)), ops, dots, actorOf(actor), 1);
+  const plan = planWrite(host.row(keyOf(write.key)), ops, dots, actorOf(actor));
   const first = host.state.vector.seq(actorOf(actor)) + 1;
   const entry: Entry = { actor: actorOf(actor), first, bucket: "b", key: keyOf(write.key), ...plan, stamp: STAMP };
   const shape: ModelEntry = {

@@ -166,7 +166,7 @@ export class Env {
 
   commit(node: EnvNode, key: string, ops: readonly Op[], seen: Seen, how: string): Entry | null {
     if (node.disk.damaged.has(leafOfKey(key))) return null; // waits for healing, or answers 503
-    const plan = planWrite(node.disk.row(key), ops, seen, node.actor, 1);
+    const plan = planWrite(node.disk.row(key), ops, seen, node.actor);
     if (plan.adds.length === 0 && plan.removes.length === 0) return null;
     const first = node.disk.state.vector.seq(node.actor) + 1;
     const stamp = { hlc: { ms: this.oracle.writes.length, counter: 0 }, author: node.name, suspect: false };

@@ -32,7 +32,6 @@ import {
 } from "../../crdt/index.ts";
 import { present } from "../../src/kernel/assert.ts";
 import { toHex, utf8 } from "../../src/kernel/bytes.ts";
-import { levelWith } from "../../src/kernel/features.ts";
 import {
   type ActorId,
   makeActorId,
@@ -127,7 +126,7 @@ export class Run {
     if (name !== undefined && receipts.has(toHex(idOf(name)))) return false;
     const isHeard = (dot: Dot): boolean => this.#haveAll((vector) => vector.covers(dot));
     const ops = countingFor(row, [{ path: [], slot }], this.mayCountFor, isHeard);
-    const { adds, removes } = planWrite(withoutDuplicates(row), ops, "blind", this.actor, levelWith("shareMerges"));
+    const { adds, removes } = planWrite(withoutDuplicates(row), ops, "blind", this.actor);
     if (adds.length + removes.length === 0) return false;
     const [shared, first] = [sharedBy(row, adds), state.vector.seq(this.actor) + 1];
     const stamp = { hlc: { ms: first, counter: 0 }, author: "a", suspect: false };

@@ -2,6 +2,7 @@ import { createHash } from "node:crypto";
 import { describe, expect, it } from "vitest";
 import type { LifeWish, Op, Seen } from "../../crdt/index.ts";
 import {
+  coexistingValuesOf,
   counter,
   encodeElement,
   endsOf,
@@ -11,13 +12,13 @@ import {
   register,
   set,
   slotTypeOf,
-  valuesOf,
 } from "../../crdt/index.ts";
-import { Replica } from "../../crdt/replicas.test-kit.ts";
+import { Replica, stampOfPlan } from "../../crdt/replicas.test-kit.ts";
 import { fromUtf8, utf8 } from "../../src/kernel/bytes.ts";
 import { makeActorId, parseNodeId } from "../../src/kernel/ids.ts";
 import { seededRng } from "../../src/kernel/rng.ts";
 import { nameSeeds, seedsFor } from "../seed.ts";
+import { planByDots } from "./dot-expiry-writer.ts";
 
 const sha256 = (bytes: Uint8Array): Uint8Array => createHash("sha256").update(bytes).digest();
 const NEVER = Number.NEGATIVE_INFINITY;
@@ -29,19 +30,23 @@ const TTL_MS = 20;
 /** A node that writes one record by a clock of the test's. */
 class Node {
   readonly replica: Replica;
+  readonly #plan: typeof planRecord;
   #stamps = 0;
 
-  constructor(name: string) {
+  constructor(name: string, plan: typeof planRecord) {
+    this.#plan = plan;
     this.replica = new Replica(makeActorId(parseNodeId(name), 1, 1), sha256);
   }
 
   write(nowMs: number, ops: readonly Op[], wish: Partial<LifeWish> = {}, seen: Seen = "blind"): void {
     const { actor, state } = this.replica;
     const said = { nowMs, sure: unsure, ...wish };
-    const { apart, ...plan } = planRecord(this.replica.row("k"), ops, seen, actor, 2, said);
-    for (const { adds, removes } of apart ? [plan, apart] : [plan]) {
-      const stamp = { hlc: { ms: nowMs, counter: this.#stamps++ }, author: "", suspect: false };
+    const { apart, ...plan } = this.#plan(this.replica.row("k"), ops, seen, actor, said);
+    for (const part of apart ? [plan, apart] : [plan]) {
+      const { adds, removes } = part;
       const first = state.vector.seq(actor) + 1;
+      const bare = { hlc: { ms: nowMs, counter: this.#stamps++ }, author: "", suspect: false };
+      const stamp = stampOfPlan(bare, part, { actor, seq: first });
       if (adds.length + removes.length > 0)
         this.replica.receive({ actor, first, bucket: "b", key: "k", adds, removes, stamp });
     }
@@ -74,13 +79,19 @@ class Node {
   }
 }
 
-function nodes(): [Node, Node] {
-  return [new Node("eu"), new Node("us")];
+function nodes(plan: typeof planRecord): [Node, Node] {
+  return [new Node("eu", plan), new Node("us", plan)];
 }
 
-describe("a record that begins anew before its old values can be removed", () => {
+/** The current writer, and the writer of the rows that feature levels below 6 have stored. */
+const WRITERS = [
+  ["lifetimes", planRecord],
+  ["TTLs by dots", planByDots],
+] as const;
+
+describe.each(WRITERS)("with %s, a record that is written again before its expired values are removed", (_, plan) => {
   it("shows the new values alone, each life until its own end, also while operations say the new end again", () => {
-    const [eu] = nodes();
+    const [eu] = nodes(plan);
     eu.add(0, "tea", 10);
     eu.add(20, "milk", 100);
     eu.add(30, "bread");
@@ -92,7 +103,7 @@ describe("a record that begins anew before its old values can be removed", () =>
   });
 
   it("has its old values whole when somebody had prolonged them, until the end that was said there", () => {
-    const [eu, us] = nodes();
+    const [eu, us] = nodes(plan);
     us.add(0, "tea", 10);
     eu.hears(us);
     eu.add(5, "bread", 50);
@@ -104,7 +115,7 @@ describe("a record that begins anew before its old values can be removed", () =>
   });
 
   it("on both sides of a cut shows what both began, and not what had ended before", () => {
-    const [eu, us] = nodes();
+    const [eu, us] = nodes(plan);
     eu.add(0, "tea", 10);
     us.hears(eu);
     eu.add(20, "milk", 100);
@@ -122,7 +133,7 @@ describe("a record that begins anew before its old values can be removed", () =>
   });
 
   it("keeps lives apart whose values one node wrote in turn", () => {
-    const [eu, us] = nodes();
+    const [eu, us] = nodes(plan);
     eu.add(0, "first", 10);
     us.hears(eu);
     us.write(5, [], { endMs: 100 });
@@ -136,19 +147,19 @@ describe("a record that begins anew before its old values can be removed", () =>
   });
 
   it("is no conflict of old values with new ones, where it was over for sure", () => {
-    const [eu, us] = nodes();
+    const [eu, us] = nodes(plan);
     eu.put(0, "old", 10);
     us.hears(eu);
     const heard = { sure: () => ({ nowMs: 20, removableMs: 5 }) };
     eu.write(20, [{ path: [], slot: { op: "assign", contentType: "", bytes: utf8("new") } }], heard);
-    expect([eu.shows(20), valuesOf(eu.replica.row("k")).cells.size]).toEqual(["new", 1]);
+    expect([eu.shows(20), coexistingValuesOf(eu.replica.row("k")).cells.size]).toEqual(["new", 1]);
     us.write(5, [], { endMs: 50 });
     eu.hears(us);
-    expect([eu.shows(20), valuesOf(eu.replica.row("k")).cells.size]).toEqual(["new old", 2]);
+    expect([eu.shows(20), coexistingValuesOf(eu.replica.row("k")).cells.size]).toEqual(["new old", 2]);
   });
 
   it("loses its old values to a write whose client had read them", () => {
-    const [eu] = nodes();
+    const [eu] = nodes(plan);
     eu.put(0, "old", 10);
     const all = [...eu.replica.row("k").cells.values()].map(({ dot }) => dot);
     eu.put(20, "new", 100, all);
@@ -156,7 +167,7 @@ describe("a record that begins anew before its old values can be removed", () =>
   });
 
   it("goes without its old values when it is deleted", () => {
-    const [eu] = nodes();
+    const [eu] = nodes(plan);
     eu.put(0, "old", 10);
     eu.put(20, "new", 100);
     expect([5, 20].map((ms) => eu.shows(ms))).toEqual(["new old", "new"]);
@@ -165,18 +176,19 @@ describe("a record that begins anew before its old values can be removed", () =>
   });
 
   it("leaves nothing behind once the old values may go", () => {
-    const [eu] = nodes();
+    const [eu] = nodes(plan);
     eu.add(0, "tea", 10);
     eu.add(20, "milk", 100);
     eu.write(30, [], { sure: () => ({ nowMs: 30, removableMs: 20 }) });
     const left = [...eu.replica.row("k").cells.values()].map(({ content }) => content.kind);
-    expect([left, eu.shows(30)]).toEqual([["element", "expiry"], "milk"]);
+    // With lifetimes, the element's stamp has its expiry.
+    expect([left, eu.shows(30)]).toEqual([plan === planByDots ? ["element", "expiry"] : ["element"], "milk"]);
     eu.write(110, [], { sure: () => ({ nowMs: 110, removableMs: 110 }) });
     expect(eu.replica.row("k").cells.size).toBe(0);
   });
 
   it("keeps its first values however often it begins anew, and a bounded number of later ones", () => {
-    const [eu, us] = nodes();
+    const [eu, us] = nodes(plan);
     eu.put(0, "first", 10);
     us.hears(eu);
     us.write(5, [], { endMs: 10_000 });
@@ -187,9 +199,9 @@ describe("a record that begins anew before its old values can be removed", () =>
   });
 });
 
-describe("values that were written side by side with different ends", () => {
+describe.each(WRITERS)("with %s, concurrent values with different TTLs", (_, plan) => {
   it("end each at its own time if they are registers, unless a writer that saw one has prolonged it", () => {
-    const [eu, us] = nodes();
+    const [eu, us] = nodes(plan);
     eu.put(0, "short", 10);
     us.put(0, "long", 100);
     for (const node of [eu, us]) node.hears(eu, us);
@@ -201,7 +213,7 @@ describe("values that were written side by side with different ends", () => {
   });
 
   it("end together if operations made them: an increment carries on the sums that another node has prolonged", () => {
-    const [eu, us] = nodes();
+    const [eu, us] = nodes(plan);
     const increment = (by: bigint): Op[] => [{ path: [], slot: { op: "increment", by } }];
     us.write(0, increment(5n), { endMs: 10 });
     eu.hears(us);
@@ -213,13 +225,13 @@ describe("values that were written side by side with different ends", () => {
   });
 });
 
-describe("a set that three nodes write while they hear of each other now and then", () => {
+describe.each(WRITERS)("with %s, a set that three nodes write and sync now and then", (_, plan) => {
   const seeds = seedsFor("set with TTLs", { gate: 100, all: 200 });
 
   it(`has each element as long as some writer who saw it had said, and nothing for longer than all had (${nameSeeds(seeds)})`, () => {
     for (const seed of seeds) {
       const rng = seededRng(seed);
-      const all = ["eu", "us", "ap"].map((name) => new Node(name));
+      const all = ["eu", "us", "ap"].map((name) => new Node(name, plan));
       const saidMs = new Map<string, number>();
       let [nowMs, lastMs] = [0, 0];
       for (let i = 0; i < 26; i++) {

@@ -61,7 +61,7 @@ export interface TwinRequest extends RecordedRequest {
   readonly isExact?: boolean;
   /** True if its context names counts. */
   readonly namesCounts?: boolean | undefined;
-  /** The paths of its resets that were written with the feature `dependentResets`. */
+  /** The paths of its resets that have `needsSums`. */
   readonly dependentResets?: readonly (readonly string[])[];
 }
 

@@ -44,7 +44,7 @@ function same(a: unknown, b: unknown, claim: string): void {
 /** The plan, or null when it is refused for the type. */
 function planned(to: Row, ops: readonly (Op | BackOp)[]): ReturnType<typeof planWrite> | null {
   try {
-    return planWrite(to, ops, "blind", ACTOR, 1);
+    return planWrite(to, ops, "blind", ACTOR);
   } catch (error) {
     if (error instanceof InputError && error.slug === "wrong-type") return null;
     throw error;

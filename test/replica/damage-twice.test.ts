@@ -38,7 +38,7 @@ async function peerAt(seq: number): Promise<BulkSource> {
   const link = {
     request: async (_op: string, { leaves }: { leaves: number[] }) => ({ ...reply, sound: leaves }),
   } as unknown as Link;
-  return { node: parseNodeId("us"), features: [], bulk: async () => link };
+  return { node: parseNodeId("us"), bulk: async () => link };
 }
 
 async function imageAfter(work: (pipeline: Pipeline, repair: MerkleRepair) => Promise<void>, from?: StoreImage) {

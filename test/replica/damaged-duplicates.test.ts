@@ -1,7 +1,6 @@
 import { describe, expect, it } from "vitest";
 import { type Entry, encodeElement, type Row, withoutDuplicates } from "../../crdt/index.ts";
 import { present } from "../../src/kernel/assert.ts";
-import { levelWith } from "../../src/kernel/features.ts";
 import { makeActorId, parseNodeId } from "../../src/kernel/ids.ts";
 import { isReceipt } from "../../src/replica/idempotency/receipts.ts";
 import type { BulkSource } from "../../src/replica/sync/host.ts";
@@ -18,7 +17,6 @@ import { withPipeline } from "./with-pipeline.ts";
 const KEY = { bucket: "test", key: "members" };
 const REQUEST = { id: new Uint8Array(16), body: new Uint8Array(8) };
 const ANN = encodeElement("ann");
-const LEVEL = levelWith("duplicates");
 
 function duplicateAt(node: string): Entry {
   return {
@@ -43,11 +41,10 @@ const elementsOf = (row: Row): unknown[] => valuesOf(withoutDuplicates(row)).ele
 /** The disk of a node that has applied these entries, and its response to a request for the record's leaf. */
 async function nodeWith(entries: readonly Entry[]): Promise<{ image: StoreImage; response: RowsResponse }> {
   let node: { image: StoreImage; response: RowsResponse } | undefined;
-  await withPipeline(async (pipeline, _, { owners, repair, image }) => {
-    owners.agree(LEVEL);
+  await withPipeline(async (pipeline, _, { repair, image }) => {
     await pipeline.receive(entries);
     const { partition, leaf } = pipeline.place(KEY);
-    node = { response: await repair.answerRows({ partition, leaves: [leaf] }, { features: [] }), image: image() };
+    node = { response: await repair.answerRows({ partition, leaves: [leaf] }), image: image() };
   });
   return present(node, "the node ran");
 }
@@ -60,11 +57,10 @@ async function healedElements(
   response: RowsResponse,
 ): Promise<unknown[]> {
   const link = { request: async () => response } as unknown as Link;
-  const peer: BulkSource = { node: parseNodeId("us"), features: [], bulk: async () => link };
+  const peer: BulkSource = { node: parseNodeId("us"), bulk: async () => link };
   const damaged = damageRow((await nodeWith([FIRST])).image, KEY.bucket, KEY.key, how);
   let row: Row | null = null;
-  await withPipeline(async (pipeline, failures, { owners, repair }) => {
-    owners.agree(LEVEL);
+  await withPipeline(async (pipeline, failures, { repair }) => {
     const { partition, leaf } = pipeline.place(KEY);
     if (how === "flip") expect(await repair.scrub(partition)).toEqual([leaf]);
     await pipeline.receive(later);
@@ -100,7 +96,6 @@ describe("a duplicate that arrives while another is lost", () => {
 it("a duplicate that arrived after the loss of another is visible once a snapshot has healed its leaf", async () => {
   const cluster = new ReplicaCluster(1, ["eu", "us", "ap"], { historyMs: 2_000 });
   cluster.tuning = { layout: { partitionBits: 0, leafBits: 0 } };
-  cluster.featureLevel = LEVEL;
   const add = write(KEY.key, [{ path: [], slot: { op: "add", elements: [ANN] } }], { idempotencyKey: REQUEST });
   const nodeOf = (name: string) => present(cluster.members.get(name), "it was started").node;
   const logOf = (name: string) => present(nodeOf(name).disk.snapshot("/data"), "it has data").log;

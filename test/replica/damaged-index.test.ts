@@ -1,6 +1,5 @@
 import { expect, it } from "vitest";
 import { present } from "../../src/kernel/assert.ts";
-import { LEVEL_KNOWN } from "../../src/kernel/features.ts";
 import { dueBucket } from "../../src/replica/expiry/expiry-index.ts";
 import { nameOfKey } from "../../src/storage/check-commit.ts";
 import { put, ReplicaCluster } from "./cluster.ts";
@@ -13,7 +12,6 @@ it.each([
   { what: "time", garble: (key: string) => key.replace("@0", "@?"), left: 0 },
 ])("a node serves snapshots although the $what of a row of its expiry index is damaged", async ({ garble, left }) => {
   const cluster = new ReplicaCluster(1, ["eu", "us"], { historyMs: 2_000 });
-  cluster.featureLevel = LEVEL_KNOWN;
   cluster.tuning = { layout: { partitionBits: 0, leafBits: 2 } };
   const nodeOf = (name: string) => present(cluster.members.get(name), "it was started").node;
   const image = () => present(nodeOf("eu").disk.snapshot("/data"), "it has a store");

@@ -14,7 +14,6 @@ import { describeStore } from "../../src/storage/store.test-kit.ts";
 import { type Commit, commitOf, DiskFullError, type RowRead } from "../../src/storage/store.ts";
 import { ALL, rowOf, rowsInSlots } from "../../src/storage/store-subject.test-kit.ts";
 
-const LEVEL = { featureLevel: 3 };
 const ACTOR = makeActorId(parseNodeId("eu"), 1, 1);
 const STAMP = { hlc: { ms: 1, counter: 0 }, author: "a", suspect: false };
 
@@ -50,7 +49,7 @@ describeStore("late rows over memory", {
     const inner = openMemoryStore(image ? { image } : {});
     open.set(dir, inner);
     images.delete(dir);
-    return new DeltaRowStore(inner, LEVEL);
+    return new DeltaRowStore(inner);
   },
   damageRow: (dir, bucket, key, how) => damage(dir, (image) => damageRow(image, bucket, key, how)),
   damageLog: (dir, pos) => damage(dir, (image) => damageLog(image, pos)),
@@ -76,16 +75,15 @@ describe("rows that are late", () => {
     removes: seqs,
   });
   const changes = fc.uniqueArray(change, { minLength: 1, maxLength: 2, selector: ({ key }) => key });
-  const event = fc.constantFrom("crash", "close", "copy", "place", "sums", "leaves", "other version");
+  const event = fc.constantFrom("crash", "close", "copy", "place", "sums", "leaves");
   const steps = fc.array(fc.oneof({ weight: 6, arbitrary: changes }, { weight: 1, arbitrary: event }), {
     maxLength: 30,
   });
 
   /** A store, and the rows that it must have. */
   class Subject {
-    readonly #owners = { featureLevel: 3 };
     #inner = openMemoryStore();
-    #store = new DeltaRowStore(this.#inner, this.#owners);
+    #store = new DeltaRowStore(this.#inner);
     readonly #rows = new Map<string, Row>();
     readonly #inConflict = new Set<string>();
 
@@ -110,7 +108,7 @@ describe("rows that are late", () => {
 
     async #restart(): Promise<void> {
       this.#inner = openMemoryStore({ image: this.#inner.image() });
-      this.#store = new DeltaRowStore(this.#inner, this.#owners);
+      this.#store = new DeltaRowStore(this.#inner);
       await this.#store.load();
       // After a start, rows are read from the store.
       for (const [key, row] of this.#rows)
@@ -132,7 +130,6 @@ describe("rows that are late", () => {
       const sums = [{ partition: 0, pos: 0, body: new Uint8Array(1) }];
       if (step === "sums") await this.#store.commit(commitOf({ sums }));
       if (step === "leaves") await this.#store.commit(commitOf({ changedLeaves: sums }));
-      if (step === "other version") this.#owners.featureLevel = 5 - this.#owners.featureLevel;
       if (step === "close") await this.#store.close();
       if (typeof step === "string" && ["close", "place", "copy", "sums", "leaves"].includes(step))
         expect(this.late).toBe(0);
@@ -169,7 +166,7 @@ describe("rows that are late", () => {
 
   it("show a commit as a whole, also to those who read meanwhile", async () => {
     const inner = openMemoryStore({ beforeDurable: async () => void (await pause()) });
-    const store = new DeltaRowStore(inner, LEVEL);
+    const store = new DeltaRowStore(inner);
     const [large, small] = [rowOf("b", "large", null), rowOf("b", "small", null)];
     let row = rowOfSeqs(seqsTo(200));
     await store.commit(
@@ -201,7 +198,7 @@ describe("rows that are late", () => {
 
   it("are not visited by the commit of another row, and repeat no read of another row", async () => {
     const inner = openMemoryStore({ beforeDurable: () => pause() });
-    const store = new DeltaRowStore(inner, LEVEL);
+    const store = new DeltaRowStore(inner);
     const [idle, busy] = [rowOf("b", "idle", null), rowOf("b", "busy", null)];
     const row = rowOfSeqs(seqsTo(50));
     const next = changed(row, [60], []);
@@ -230,7 +227,7 @@ describe("rows that are late", () => {
 
   it("stay as they were if a commit fails", async () => {
     const inner = openMemoryStore();
-    const store = new DeltaRowStore(inner, LEVEL);
+    const store = new DeltaRowStore(inner);
     const [place, row] = [rowOf("b", "k", null), rowOfSeqs(seqsTo(50))];
     await store.commit(commitOf({ rows: [{ ...place, body: encodeRow(row) }] }));
     vi.spyOn(inner, "commit").mockRejectedValueOnce(new DiskFullError());
@@ -242,14 +239,14 @@ describe("rows that are late", () => {
   it("of which one part is damaged are damaged, until they are written anew", async () => {
     for (const bucket of ["b", "$changes"]) {
       const first = openMemoryStore();
-      const store = new DeltaRowStore(first, LEVEL);
+      const store = new DeltaRowStore(first);
       const place = rowOf("b", "k", null);
       const [row, next] = [rowOfSeqs(seqsTo(50)), changed(rowOfSeqs(seqsTo(50)), [60], [])];
       await store.commit(commitOf({ rows: [{ ...place, body: encodeRow(row) }] }));
       await store.commit(commitOf({ rows: [new LargeRow(place, row, changed(row, [60], []))] }));
       const late = [...first.image().rows.values()].find((one) => one.bucket === bucket);
       const inner = openMemoryStore({ image: damageRow(first.image(), bucket, late?.key ?? "", "flip") });
-      const after = new DeltaRowStore(inner, LEVEL);
+      const after = new DeltaRowStore(inner);
       await after.load();
       await after.commit(commitOf({ sums: [{ partition: 0, pos: 0, body: new Uint8Array(1) }] }));
       expect(await after.readRows([place])).toEqual([place]);
@@ -272,7 +269,7 @@ describe("rows that are late", () => {
     const changes = { bucket: "$changes", key: "b/2/k1/", slot: 1, conflict: false, ...flipped };
     await first.commit(commitOf({ rows: [hit, other, changes].map((one) => ({ ...one, body: encodeRow(row) })) }));
     const inner = openMemoryStore({ image: damageRow(first.image(), changes.bucket, changes.key, "flip") });
-    const store = new DeltaRowStore(inner, LEVEL);
+    const store = new DeltaRowStore(inner);
     await store.load();
     const bodies = async (of: Pick<DeltaRowStore, "readRows">) =>
       (await of.readRows([hit, other])).map((one) => one?.body);
@@ -280,7 +277,7 @@ describe("rows that are late", () => {
 
     await store.commit(commitOf({ rows: [new LargeRow(other, row, next)] }));
     await store.commit(commitOf({ rows: [{ ...hit, body: encodeRow(next) }] }));
-    const restarted = new DeltaRowStore(openMemoryStore({ image: inner.image() }), LEVEL);
+    const restarted = new DeltaRowStore(openMemoryStore({ image: inner.image() }));
     await restarted.load();
     expect(await bodies(restarted)).toEqual([encodeRow(next), encodeRow(next)]);
     expect([...inner.image().rows.values()].filter(({ isSound }) => !isSound)).toEqual([]);
@@ -289,7 +286,7 @@ describe("rows that are late", () => {
   it("are at most 1,024, and the oldest is written in full first", async () => {
     const row = rowOfSeqs(seqsTo(3));
     const inner = openMemoryStore();
-    const store = new DeltaRowStore(inner, LEVEL);
+    const store = new DeltaRowStore(inner);
     const places = seqsTo(1_025).map((n) => rowOf("b", `k${n}`, encodeRow(row)));
     const next = changed(row, [4], []);
     await store.commit(commitOf({ rows: places }));
@@ -304,7 +301,7 @@ describe("rows that are late", () => {
     const row: Row = { cells: new DotMap(cells, 8), stubs: new Map() };
     const [body, next] = [encodeRow(row), changed(row, [2_000], [])];
     const inner = openMemoryStore();
-    const store = new DeltaRowStore(inner, LEVEL);
+    const store = new DeltaRowStore(inner);
     for (const n of seqsTo(20)) {
       const place = rowOf("b", `k${n}`, null);
       await store.commit(commitOf({ rows: [{ ...place, body }] }));

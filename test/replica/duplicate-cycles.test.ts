@@ -40,7 +40,7 @@ class Copy {
 
   accept(node: number, request: Request): Entry[] {
     const actor = parseActorId(`n${node}@1.00000000`);
-    const { adds, removes } = planWrite(this.row, opsOf(request), "blind", actor, 6);
+    const { adds, removes } = planWrite(this.row, opsOf(request), "blind", actor);
     const { name } = request;
     const key = { request: { id: utf8(name), body: utf8(name) }, alike: { hasSameValues: true, counted: [] } };
     const entry: Entry = {

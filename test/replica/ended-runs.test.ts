@@ -45,53 +45,47 @@ class Node {
 const plain = (seen: readonly { partition: number; vector: VersionVector }[]): unknown =>
   seen.map(({ partition, vector }) => [partition, vector.entries()]);
 
-describe("the token of a reader of changes", () => {
-  it("names no ended run, and says the same as if it had named all", () => {
+/** Feed tokens that feature level 4 has issued, at the nodes of the tests below. They leave out retired runs. */
+const OLD_TOKENS = {
+  all: "AgECZXWIJwUCD2V1QDN1dy4wMDAyNWQ3OA11c0BmLjAwMDAwMWQxAgACAPQDAQcBAgD1AwEIsOAYnNU2AVC7X7qnMqFyAg",
+  lost: "AgECZXUeBQMNZXVAay4wMDAwMDI2Yw1ldUB1LjAwMDAwM2EyDXVzQGYuMDAwMDAxZDEDAAIBAwIHAQIBBAIIgIACAQBjotzPHRWmRKbrKOfpQ38bDA",
+  early: "AgECZXUoBQIOZXVAMTQuMDAwMDA0ZDgNdXNAZi4wMDAwMDFkMQIAAgACAQcBAgADAQi9ROIcldS1R9x-GPckW4bH",
+  before40: "AgECZXUoBQMOZXVAMTQuMDAwMDA0ZDgOZXVAMWUuMDAwMDA2MGUNdXNAZi4wMDAwMDFkMQIAAwAEAQUCBwEDAAUBBgIIpe1hy1uRxQCkLUo5G2g3eg",
+  before50: "AgECZXUyBQIOZXVAMWUuMDAwMDA2MGUNdXNAZi4wMDAwMDFkMQIAAgAFAQcBAgAGAQhflr5e99u-13nxnbwwIBuU",
+};
+
+describe("a feed token of feature level 4", () => {
+  it("stands for all retired runs, although it names none", () => {
     const node = new Node(500);
-    const long = node.tokens.feed(node.seen());
     node.agree(node.ended(5_000));
-    const short = node.tokens.feed(node.seen()) ?? "";
-    expect(long).toBeNull();
-    expect(short.length).toBeLessThan(200);
-    expect(plain(node.tokens.openFeed(short))).toEqual(plain(node.seen()));
+    expect(plain(node.tokens.openFeed(OLD_TOKENS.all))).toEqual(plain(node.seen()));
   });
 
-  it("still names writes of an ended run that the reader was told elsewhere, and that no disk has any more", () => {
+  it("names the writes of a retired run that its reader has received, and that no disk has any more", () => {
     const node = new Node(3);
     node.agree(node.ended(30));
     const elsewhere = { partition: 2 ** 15, vector: new VersionVector([[run("eu", 20), 99]]) };
-    const token = node.tokens.feed([...node.seen(), elsewhere]) ?? "";
-    expect(plain(node.tokens.openFeed(token))).toEqual(plain([...node.seen(), elsewhere]));
+    expect(plain(node.tokens.openFeed(OLD_TOKENS.lost))).toEqual(plain([...node.seen(), elsewhere]));
   });
 
-  it("stays as short for a reader who saw only the first of them, and only part of the last of those", () => {
+  it("is exact for a reader that saw only the first retired runs, and the last of those in part", () => {
     const node = new Node(3);
     node.wrote(run("eu", 40), 2);
     const early = node.seen();
     node.wrote(run("eu", 40), 9);
     for (let i = 5; i < 200; i++) node.wrote(run("eu", 10 * i), 1);
     node.agree(node.ended(1_990));
-    const token = node.tokens.feed(early) ?? "";
-    expect(token.length).toBeLessThan(200);
-    expect(plain(node.tokens.openFeed(token))).toEqual(plain(early));
+    expect(plain(node.tokens.openFeed(OLD_TOKENS.early))).toEqual(plain(early));
   });
 
-  it("goes on at a node where more runs have ended since", () => {
+  it("keeps its meaning at a node where more runs have been retired since", () => {
     const node = new Node(5);
     node.agree(node.ended(40));
-    const token = node.tokens.feed(node.seen()) ?? "";
     const seen = node.seen();
     node.wrote(run("eu", 60), 3);
     node.wrote(run("eu", 70), 3);
     node.agree(node.ended(70));
-    expect(plain(node.tokens.openFeed(token))).toEqual(plain(seen));
-  });
-
-  it("of an earlier version, which names all runs, is taken as it is", () => {
-    const node = new Node(5);
-    const token = node.tokens.feed(node.seen()) ?? "";
-    node.agree(node.ended(50));
-    expect(plain(node.tokens.openFeed(token))).toEqual(plain(node.seen()));
+    expect(plain(node.tokens.openFeed(OLD_TOKENS.before40))).toEqual(plain(seen));
   });
 
   const agreedAt = (runs: number, edition: number): Node => {
@@ -115,15 +109,22 @@ describe("the token of a reader of changes", () => {
     ],
   ])("counts ended runs as not seen at a node that %s", (_, other) => {
     const whole = agreedAt(5, 5);
-    const token = whole.tokens.feed(whole.seen()) ?? "";
+    expect(plain(whole.tokens.openFeed(OLD_TOKENS.before50))).toEqual(plain(whole.seen()));
     const named = whole
       .seen()
       .map(({ partition, vector }) => [
         partition,
         vector.entries().filter(([actor]) => actor === run("eu", 50) || actor === run("us", 15)),
       ]);
-    expect(plain(other().tokens.openFeed(token))).toEqual(named);
+    expect(plain(other().tokens.openFeed(OLD_TOKENS.before50))).toEqual(named);
   });
+});
+
+it("a feed token that names all runs keeps its meaning when they are retired", () => {
+  const node = new Node(5);
+  const token = node.tokens.feed(node.seen()) ?? "";
+  node.agree(node.ended(50));
+  expect(plain(node.tokens.openFeed(token))).toEqual(plain(node.seen()));
 });
 
 describe("what was agreed of ended runs", () => {

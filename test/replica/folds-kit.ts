@@ -20,7 +20,8 @@ import {
   samePath,
   withoutHidden,
 } from "../../crdt/index.ts";
-import { levelWith } from "../../src/kernel/features.ts";
+import { stampOfPlan } from "../../crdt/replicas.test-kit.ts";
+import type { RecordPlan } from "../../crdt/ttl-write.ts";
 import { type ActorId, makeActorId, parseNodeId } from "../../src/kernel/ids.ts";
 import type { ClientWrite } from "../../src/replica/api.ts";
 import { planExactly } from "../../src/replica/write/exact-plan.ts";
@@ -29,7 +30,7 @@ import { planExactly } from "../../src/replica/write/exact-plan.ts";
 
 type Path = readonly string[];
 
-export interface Change {
+export interface Change extends Pick<RecordPlan, "lifetimes"> {
   readonly actor: ActorId;
   readonly first: number;
   readonly adds: readonly Add[];
@@ -75,8 +76,10 @@ export class OneRow {
 
   apply(...changes: readonly Change[]): void {
     const cells = new Map(this.row.cells);
-    for (const { actor, first, adds, removes } of changes) {
-      const stamp = { hlc: { ms: 1.8e12 + first, counter: 0 }, suspect: false, author: "tester" };
+    for (const change of changes) {
+      const { actor, first, adds, removes } = change;
+      const bare = { hlc: { ms: 1.8e12 + first, counter: 0 }, suspect: false, author: "tester" };
+      const stamp = stampOfPlan(bare, change, { actor, seq: first });
       for (const dot of removes) cells.delete(dotKey(dot));
       for (const [at, add] of adds.entries()) {
         const dot = { actor, seq: first + at };
@@ -86,8 +89,8 @@ export class OneRow {
     this.row = { ...this.row, cells };
   }
 
-  add(actor: ActorId, { adds, removes }: Pick<Change, "adds" | "removes">): Change {
-    const change = { actor, first: seq, adds, removes };
+  add(actor: ActorId, { adds, removes, lifetimes = [] }: Omit<Change, "actor" | "first">): Change {
+    const change = { actor, first: seq, adds, removes, lifetimes };
     seq += Math.max(1, adds.length);
     this.apply(change);
     return change;
@@ -99,7 +102,7 @@ export class OneRow {
     const wish = { nowMs: 0, ...(request.life && { endMs: 2e12 }) };
     const input = { request, stored: this.row, shown: () => this.shown, next: { actor, seq } };
     const plan = planExactly(input, request.ops, seen, (ops, known) =>
-      planRecord(withoutHidden(this.row), ops, known, actor, levelWith("folds"), wish),
+      planRecord(withoutHidden(this.row), ops, known, actor, wish),
     );
     return this.add(actor, plan);
   }

@@ -21,7 +21,6 @@ import {
   VersionVector,
 } from "../../crdt/index.ts";
 import { ENDED_MOVES_MAX, type EndedMove } from "../../src/core/metadata/moves.ts";
-import { levelWith } from "../../src/kernel/features.ts";
 import { type ActorId, parseNodeId, parseRegion, startOfActor } from "../../src/kernel/ids.ts";
 import { FOLD_TUNING, FoldSchedule } from "../../src/replica/gc/fold-schedule.ts";
 import { foldOf } from "../../src/replica/gc/fold-writes.ts";
@@ -144,13 +143,7 @@ describe("a fold", () => {
     const record = counted();
     record.foldBefore(15);
     record.seal(25);
-    const source = {
-      row: record.row,
-      parts: new Map(),
-      doubled: [],
-      ended: new Set<string>(),
-      featureLevel: levelWith("folds"),
-    };
+    const source = { row: record.row, parts: new Map(), doubled: [], ended: new Set<string>() };
     const moved = new OneRow();
     moved.add(LATER, { adds: valuesToCarry(source, LATER), removes: [] });
     expect([moved.value(), moved.folds, cellsOf(moved).length, foldIntentsIn(moved.row).length]).toEqual([
@@ -277,11 +270,11 @@ describe("after a fold", () => {
 
   it("a repeated count and an undo before the line are refused, also once the fold is deleted", () => {
     const record = counted();
-    const back = countedAgain(cellsOf(record), levelWith("folds"));
+    const back = countedAgain(cellsOf(record));
     const { ranges } = namesOf(cellsOf(record).slice(0, 1));
     const repeat: Op = { path: [], slot: { op: "increment", by: 1n, repeats: { kind: "ranges", ranges, copies: [] } } };
     record.foldBefore(40);
-    const fold = countedAgain(cellsOf(record), levelWith("folds"));
+    const fold = countedAgain(cellsOf(record));
     for (const _ of ["stored", "deleted"]) {
       expect(() => record.write(LATER, repeat)).toThrow(/count again if the amount is missing/);
       expect(() => record.write(LATER, { path: [], back })).toThrow(/an undo can't restore them/);
@@ -297,7 +290,6 @@ const NO_PAST = { members: new Map(), removed: { ...FULL_STATE.removed, ids: new
 it("no run is folded within the lag after an upgrade, or sooner because the cluster has shrunk", () => {
   const [actors, owners] = [new ActorIndex(), new ReplicaSet(parseNodeId("a"), [])];
   actors.addAll([A, B, C]);
-  owners.agree(levelWith("folds"));
   const tuning = { lagMs: 100, leastSums: 1, laterRuns: (count: number) => 1 + count };
   const schedule = new FoldSchedule({ actors, owners, tuning, earliestNowMs: () => 1_000 });
   const lineWith = (past: object): number | undefined => {
@@ -312,7 +304,6 @@ it("no run is folded within the lag after an upgrade, or sooner because the clus
 it("a bucket has no line during a move and for the lag after it, also if the move may be forgotten", () => {
   const [actors, owners] = [new ActorIndex(), new ReplicaSet(parseNodeId("a"), [])];
   actors.addAll([A, B, C]);
-  owners.agree(levelWith("folds"));
   const tuning = { lagMs: 100, leastSums: 1, laterRuns: () => 1 };
   const schedule = new FoldSchedule({ actors, owners, tuning, earliestNowMs: () => 1_000 });
   const lineAfter = (endedMoves: readonly EndedMove[], moves = new Map<string, unknown>()): number | undefined => {
@@ -344,7 +335,6 @@ it("after 3,000 restarts and 300 replacements, a counter of five nodes has at mo
     parseNodeId("starling-0"),
     nodes.map((id) => ({ id, region: parseRegion("eu") })),
   );
-  owners.agree(levelWith("folds"));
   let [nowMs, total, most] = [1.7e12, 0n, 0];
   const schedule = new FoldSchedule({ actors, owners, tuning: FOLD_TUNING, earliestNowMs: () => nowMs });
   const current: ActorId[] = [];

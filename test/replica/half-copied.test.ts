@@ -20,7 +20,7 @@ it("half of an atomic batch that waits shows as soon as a copy of another partit
       actor,
       first: 1,
       ...key,
-      ...planWrite(EMPTY_ROW, [{ path: [], slot }], "blind", actor, 1),
+      ...planWrite(EMPTY_ROW, [{ path: [], slot }], "blind", actor),
       stamp,
       group,
     };

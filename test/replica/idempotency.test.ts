@@ -1,7 +1,6 @@
 import { describe, expect, it } from "vitest";
 import type { IdempotencyKey, Op } from "../../crdt/index.ts";
 import { encodeElement, VersionVector } from "../../crdt/index.ts";
-import { levelWith } from "../../src/kernel/features.ts";
 import { seededRng } from "../../src/kernel/rng.ts";
 import type { ClientWrite, PartitionSeen } from "../../src/replica/api.ts";
 import { DAY_MS } from "../../src/replica/idempotency/receipts.ts";
@@ -85,15 +84,14 @@ describe("a request that names itself", () => {
     const cases: [string, (cluster: ReplicaCluster) => Promise<unknown>, bigint | null][] = [
       ["brings back nothing that eu had counted before the cut", (cluster) => both(cluster, 1), null],
       ["does so neither after several such requests", (cluster) => both(cluster, 1).then(() => both(cluster, 2)), null],
-      // The delete has not seen these two, so all that eu alone has counted stays.
-      ["keeps an unseen increment before it", (cluster) => atEu(cluster, 10).then(() => both(cluster, 1)), 15n],
-      ["keeps an unseen increment after it", (cluster) => both(cluster, 1).then(() => atEu(cluster, 10)), 15n],
+      // The delete removes the 5 and the request, which it has seen. The increment of 10 stays.
+      ["keeps an unseen increment before it", (cluster) => atEu(cluster, 10).then(() => both(cluster, 1)), 10n],
+      ["keeps an unseen increment after it", (cluster) => both(cluster, 1).then(() => atEu(cluster, 10)), 10n],
     ];
     const deletes = [del("n"), { ...del("n"), idempotencyKey: markOf(9) }];
     it.each(cases)("%s", async (_, duringCut, expected) => {
       for (const deletion of deletes) {
         const cluster = new ReplicaCluster(8, NODES);
-        cluster.featureLevel = levelWith("duplicates");
         const shown = (): Promise<(bigint | null)[]> => Promise.all(NODES.map((name) => counterAt(cluster, name)));
         await cluster.kernel.run(async () => {
           await cluster.startAll();
@@ -150,7 +148,6 @@ describe("a request that names itself", () => {
 
   it("stays removed at all nodes if two nodes accepted it on different days", async () => {
     const cluster = new ReplicaCluster(9, NODES);
-    cluster.featureLevel = levelWith("duplicates");
     const change = (op: "add" | "remove"): Op[] => [{ path: [], slot: { op, elements: [encodeElement("ada")] } }];
     const addTwiceAndRemove = async (request: number, pauseMs: number): Promise<void> => {
       for (const other of ["us", "ap"]) cluster.kernel.cut("eu", other);

@@ -1,7 +1,6 @@
 import { describe, expect, it } from "vitest";
 import { type Dot, type Entry, HLC_ZERO, type Row } from "../../crdt/index.ts";
 import { utf8 } from "../../src/kernel/bytes.ts";
-import { FEATURES } from "../../src/kernel/features.ts";
 import { makeActorId, type NodeId } from "../../src/kernel/ids.ts";
 import type { ClientWrite } from "../../src/replica/api.ts";
 import type { Accepted } from "../../src/replica/write/jobs.ts";
@@ -164,8 +163,7 @@ describe("a write depends on the last request that a peer accepted for its recor
   }
 
   it("if both share a commit, and in later commits", async () => {
-    await withPipeline(async (pipeline, _, { owners, store }) => {
-      owners.agree(FEATURES.duplicates);
+    await withPipeline(async (pipeline, _, { store }) => {
       const sizes = sizesOf(store);
       const [, dependency] = await Promise.all([pipeline.receive([peerRequest(1)]), dependencyOfWrite(pipeline)]);
       expect([dependency, sizes]).toEqual([{ actor, seq: 1 }, [2]]);
@@ -174,8 +172,7 @@ describe("a write depends on the last request that a peer accepted for its recor
   });
 
   it("if the request's commit is still in flight", async () => {
-    await withPipeline(async (pipeline, _, { owners, store, env }) => {
-      owners.agree(FEATURES.duplicates);
+    await withPipeline(async (pipeline, _, { store, env }) => {
       const sizes = sizesOf(store);
       const received = pipeline.receive([peerRequest(1)]);
       await until(env, () => sizes.length > 0);
@@ -187,8 +184,7 @@ describe("a write depends on the last request that a peer accepted for its recor
   });
 
   it("but not on one that a full disk refused", async () => {
-    await withPipeline(async (pipeline, _, { owners, disk }) => {
-      owners.agree(FEATURES.duplicates);
+    await withPipeline(async (pipeline, _, { disk }) => {
       await pipeline.receive([peerRequest(1)]);
       disk.isFull = true;
       await expect(pipeline.receive([peerRequest(2)])).rejects.toMatchObject({ slug: "disk-full" });

@@ -21,8 +21,7 @@ async function write(pipeline: Pipeline, op: Op): Promise<void> {
 /** Adds elements to a set of this size, one by one. Returns for each write how often the code looked at a value that was there. */
 async function looksOf(size: number): Promise<number[]> {
   const looks: number[] = [];
-  await withPipeline(async (pipeline, _, { owners }) => {
-    owners.featureLevel = 3;
+  await withPipeline(async (pipeline) => {
     await write(pipeline, add(0, size));
     const cached = present(pipeline.rows.cached(rowId(KEY)), "it was just written");
     let looked = 0;
@@ -60,8 +59,7 @@ it("an element more costs looks at few values of a set of 500", async () => {
 });
 
 it("stores only the changes of a set of more than 64 elements", async () => {
-  await withPipeline(async (pipeline, _, { owners, image }) => {
-    owners.featureLevel = 3;
+  await withPipeline(async (pipeline, _, { image }) => {
     const buckets = (): string[] => [...image().rows.values()].map(({ bucket }) => bucket);
     await write(pipeline, add(0, 64));
     await write(pipeline, add(64, 1));

@@ -1,5 +1,5 @@
 import { expect, it } from "vitest";
-import type { DotKey, Op, OpenRow, Part, Row } from "../../crdt/index.ts";
+import type { DotKey, Op, OpenRow, Part, Row, Stamp } from "../../crdt/index.ts";
 import {
   applyEntry,
   decodeEntry,
@@ -13,11 +13,13 @@ import {
   partsOf,
   planRecord,
 } from "../../crdt/index.ts";
+import { stampOfPlan } from "../../crdt/replicas.test-kit.ts";
 import { fromUtf8, utf8 } from "../../src/kernel/bytes.ts";
 import { makeActorId, type NodeId } from "../../src/kernel/ids.ts";
 import type { PlannedEntry } from "../../src/replica/api.ts";
 import { planBeside, planInstead } from "../../src/replica/migration/plan.ts";
 import { valuesToCarry } from "../../src/replica/migration/values.ts";
+import { planByDots } from "../crdt/dot-expiry-writer.ts";
 
 // The entries that carry a record to another replica.
 
@@ -37,7 +39,11 @@ class Place {
     return { actor: this.#actor, seq: this.#partition.vector.seq(this.#actor) + 1 };
   }
 
-  #apply({ stamp = { hlc: { ms: ++this.#nowMs, counter: 0 }, author: "ann", suspect: false }, ...step }: PlannedEntry) {
+  #newStamp(): Stamp {
+    return { hlc: { ms: ++this.#nowMs, counter: 0 }, author: "ann", suspect: false };
+  }
+
+  #apply({ stamp = this.#newStamp(), ...step }: PlannedEntry) {
     const written = { actor: this.#actor, first: this.#next.seq, bucket: "b", key: "k", stamp, ...step };
     const entry = decodeEntry(encodeEntry(written));
     applyEntry(this.#partition, this.row, entry);
@@ -45,10 +51,10 @@ class Place {
   }
 
   /** No write knows that the values which are over may be removed. */
-  write(op: Op, life: { readonly nowMs: number; readonly endMs?: number } = { nowMs: 0 }): void {
+  write(op: Op, life: { readonly nowMs: number; readonly endMs?: number } = { nowMs: 0 }, writer = planRecord): void {
     const sure = () => ({ nowMs: 0, removableMs: 0 });
-    const { apart: _, ...plan } = planRecord(this.#copy, [op], "blind", this.#actor, 3, { ...life, sure });
-    this.#apply(plan);
+    const plan = writer(this.#copy, [op], "blind", this.#actor, { ...life, sure });
+    this.#apply({ adds: plan.adds, removes: plan.removes, stamp: stampOfPlan(this.#newStamp(), plan, this.#next) });
   }
 
   /** Rows are kept by identity, so each reader gets its own. */
@@ -59,7 +65,7 @@ class Place {
   /** Returns how many entries that took. */
   take(from: Place, plan = planInstead): number {
     const values = valuesToCarry(
-      { row: from.#copy, parts: from.parts, featureLevel: 5, doubled: [], ended: new Set() },
+      { row: from.#copy, parts: from.parts, doubled: [], ended: new Set() },
       this.#actor,
     );
     const steps = plan({ row: this.#copy, parts: this.parts, next: this.#next }, values);
@@ -85,11 +91,14 @@ const add = (element: number): Op => ({ path: [], slot: { op: "add", elements: [
 const edit = (text: string): Op => ({ path: [], slot: { op: "edit", engine: "yjs", update: utf8(text) } });
 const places = (): [Place, Place] => [new Place("old"), new Place("new")];
 
-it("values that end at different times keep their own ends", () => {
+it.each([
+  ["lifetimes", planRecord],
+  ["TTLs by dots", planByDots],
+])("values that expire at different times keep these times (%s)", (_, writer) => {
   const [old, next] = places();
-  old.write(assign("first"), { nowMs: 0, endMs: 100 });
-  old.write(assign("second"), { nowMs: 200, endMs: 300 });
-  old.write(assign("third"), { nowMs: 400 });
+  old.write(assign("first"), { nowMs: 0, endMs: 100 }, writer);
+  old.write(assign("second"), { nowMs: 200, endMs: 300 }, writer);
+  old.write(assign("third"), { nowMs: 400 }, writer);
   expect(old.ends).toEqual(["first 100", "second 300", "third Infinity"]);
   next.take(old);
   expect([next.ends, next.take(old)]).toEqual([old.ends, 0]);

@@ -1,10 +1,10 @@
 import { expect, test } from "vitest";
 import type { Op } from "../../crdt/index.ts";
-import { levelWith } from "../../src/kernel/features.ts";
 import type { ClientWrite } from "../../src/replica/api.ts";
 import { del, ReplicaCluster, write } from "./cluster.ts";
 
-// eu and us take one request during a cut. Then a writer that has seen only the copy of us deletes the record, or gives it an end.
+// eu and us accept one request during a network partition. Then a writer that has seen only the duplicate of us deletes
+// the record, or gives it a TTL. old-formats/expiries.test.ts has the TTLs that levels below 6 have stored.
 
 const NODES = ["eu", "us", "ap"] as const;
 const KEY = { bucket: "test", key: "k" };
@@ -56,7 +56,6 @@ async function fieldsLeft(request: string, removal: string, news?: Op): Promise<
   const [first, ...repeated] = REQUESTS[request] ?? [];
   const cluster = new ReplicaCluster(8, NODES);
   cluster.tuning = { layout: { partitionBits: 1, leafBits: 2 } };
-  cluster.featureLevel = levelWith("duplicates");
   const heal = async (): Promise<void> => {
     cluster.kernel.heal();
     await cluster.converged();
@@ -86,13 +85,22 @@ test.each(CASES)("a repeated %s doesn't outlive %s", async (request, removal) =>
   expect(await fieldsLeft(request, removal)).toEqual([[], [], []]);
 });
 
-test.each(CASES.filter(([request]) => !request.startsWith("reset")))(
-  "an unseen count before a repeated %s outlives %s",
-  async (request, removal) => {
-    expect(await fieldsLeft(request, removal, count(-2))).toEqual([["n"], ["n"], ["n"]]);
-  },
-);
+const DELETES = Object.keys(REMOVALS).filter((removal) => removal.includes("delete"));
 
-test.each(Object.keys(REMOVALS))("another field that was not seen outlives %s", async (removal) => {
-  for (const fields of await fieldsLeft("increment", removal, count(1, "news"))) expect(fields).toContain("news");
+test.each(DELETES)("an unseen count before a repeated increment outlives %s", async (removal) => {
+  expect(await fieldsLeft("increment", removal, count(-2))).toEqual([["n"], ["n"], ["n"]]);
+});
+
+// A TTL applies to concurrent operations, and a delete removes a bounded counter as a whole.
+test.each(
+  CASES.filter(([request, removal]) =>
+    request === "increment" ? !DELETES.includes(removal) : !request.startsWith("reset"),
+  ),
+)("an unseen count before a repeated %s doesn't outlive %s", async (request, removal) => {
+  expect(await fieldsLeft(request, removal, count(-2))).toEqual([[], [], []]);
+});
+
+test.each(Object.keys(REMOVALS))("an unseen field outlives a delete, but no TTL: %s", async (removal) => {
+  const left = DELETES.includes(removal) ? ["news"] : [];
+  expect(await fieldsLeft("increment", removal, count(1, "news"))).toEqual([left, left, left]);
 });

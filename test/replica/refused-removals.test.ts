@@ -1,12 +1,10 @@
 import { expect, it } from "vitest";
-import { LEVEL_KNOWN } from "../../src/kernel/features.ts";
 import { configOf, put, ReplicaCluster } from "./cluster.ts";
 
 // The writer refuses more writes than `limits.queued_writes`, also if they are the node's own.
 
 /** Writes this many records that expire together. @returns the replica, and the keys that it reports as expired */
 async function expiring(cluster: ReplicaCluster, count: number, queuedWrites: number) {
-  cluster.featureLevel = LEVEL_KNOWN;
   const limits = { ...configOf("eu", new Map()).limits, queuedWrites };
   const { replica } = await cluster.start("eu", { limits });
   for (let i = 0; i < count; i++) await replica.write(put(`k${i}`, "v", { life: { ttlMs: 10_000 } }));

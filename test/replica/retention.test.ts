@@ -227,7 +227,7 @@ it("lets writers go on while a partition is checked for a peer that can't verify
       pages += 1;
       return pageSlots.apply(store, range);
     };
-    const opening = server.open({ partition: 0 }, {} as Parameters<SnapshotServer["open"]>[1]);
+    const opening = server.open({ partition: 0 });
     await pipeline.write([put("k", "v")]);
     const pagesBefore = pages;
     await opening;

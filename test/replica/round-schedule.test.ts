@@ -1,5 +1,4 @@
 import { expect, test } from "vitest";
-import { levelWith } from "../../src/kernel/features.ts";
 import type { NodeId, Region } from "../../src/kernel/ids.ts";
 import { RoundSchedule } from "../../src/replica/sync/round-schedule.ts";
 import type { ReplicaSet } from "../../src/replica/types/replica-set.ts";
@@ -16,7 +15,7 @@ function roundsAfterWrite(nodes: number, intervals: number): number[] {
   const schedule = new RoundSchedule({
     clock: { monotonicMs: () => nowMs, wallMs: () => nowMs },
     syncIntervalMs: INTERVAL_MS,
-    owners: { self: "n0", featureLevel: levelWith("watermarks"), all, regions } as unknown as ReplicaSet,
+    owners: { self: "n0", all, regions } as unknown as ReplicaSet,
     region,
     peers: () => peers,
     logPos: () => 1,

@@ -1,35 +1,31 @@
 import { describe, expect, it } from "vitest";
 import type { Op } from "../../crdt/index.ts";
-import { OutOfBounds } from "../../crdt/index.ts";
+import { boundedIn, OutOfBounds } from "../../crdt/index.ts";
 import { project } from "../../src/core/conflicts/projection.ts";
 import { utf8 } from "../../src/kernel/bytes.ts";
-import { levelWith } from "../../src/kernel/features.ts";
 import { Unavailable } from "../../src/replica/types/unavailable.ts";
-import { del, put, ReplicaCluster, write } from "./cluster.ts";
+import { del, type Member, put, ReplicaCluster, write } from "./cluster.ts";
 
 const by = (n: number): Op[] => [{ path: [], slot: { op: "increment", by: BigInt(n) } }];
 const begin: Op[] = [{ path: [], slot: { op: "bound", value: 100n, min: 0n, max: null } }];
 
 class Shop extends ReplicaCluster {
   sold = 0;
-  readonly #level: number;
 
-  constructor(level = levelWith("duplicates"), names = ["eu", "us", "ap"]) {
+  constructor(names = ["eu", "us", "ap"]) {
     super(1, names);
-    this.#level = level;
   }
 
-  override async start(...args: Parameters<ReplicaCluster["start"]>): ReturnType<ReplicaCluster["start"]> {
-    const member = await super.start(...args);
-    member.replica.owners.agree(this.#level);
-    return member;
-  }
-
+  /** Creates the counter once the nodes are linked, so that it is opened at once and each node gets a share. */
   async open(): Promise<void> {
     await this.startAll();
+    const isLinked = ({ replica }: Member): boolean => replica.status().peers.every(({ link }) => link === "up");
+    await this.until(() => [...this.members.values()].every(isLinked), "linked");
     await this.at("eu").write(write("tickets", begin));
     await this.kernel.sleep(2_000);
     await this.converged();
+    const [counter] = boundedIn((await this.at("eu").read({ bucket: "test", key: "tickets" })).row);
+    expect(counter?.held.map(({ down }) => down).sort()).toEqual([33n, 33n, 34n]);
   }
 
   /** Sells one after the other until one is refused. */
@@ -139,18 +135,16 @@ describe("a counter that nodes share", () => {
     }
   });
 
-  it("outlives a delete with what was sold at the same time", async () => {
+  it("is removed by a delete that is concurrent with a sale", async () => {
     const shop = new Shop();
     await shop.kernel.run(async () => {
       await shop.open();
-      const held = Number(await shop.left("eu"));
       for (const other of ["eu", "ap"]) shop.kernel.cut("us", other);
       await shop.sellOut("us", 1);
       await shop.at("eu").write(del("tickets"));
       shop.kernel.heal();
       await shop.converged();
-      const left = Number(await shop.left("eu"));
-      expect([left > 0, left < held / 2]).toEqual([true, true]);
+      expect([shop.sold, await shop.left("eu"), await shop.left("us")]).toEqual([1, null, null]);
     });
   });
 
@@ -179,20 +173,6 @@ describe("a counter that nodes share", () => {
       });
     },
   );
-
-  it("sells nothing more below feature level 3 where both sides of a cut had begun it for one request, and sold too much", async () => {
-    const shop = new Shop(2);
-    await shop.kernel.run(async () => {
-      await shop.startAll();
-      const mark = { id: new Uint8Array(16).fill(1), body: new Uint8Array(8).fill(1) };
-      for (const other of ["eu", "ap"]) shop.kernel.cut("us", other);
-      for (const name of ["eu", "us"]) await shop.at(name).write(write("tickets", begin, { idempotencyKey: mark }));
-      for (const name of ["eu", "us"]) await shop.sellOut(name, 60);
-      shop.kernel.heal();
-      await shop.kernel.sleep(5_000);
-      for (const name of ["eu", "us", "ap"]) expect(await shop.sellOut(name, 1)).toBeInstanceOf(OutOfBounds);
-    });
-  });
 
   it("keeps a delivery that may count elsewhere until all have heard of it, also after a restart", async () => {
     const shop = new Shop();
@@ -241,7 +221,7 @@ describe("a counter that nodes share", () => {
     });
   });
 
-  it("shows the same at all nodes after a delete that had seen a delivery in two copies, but not what was sold of it", async () => {
+  it("is removed by a delete that saw both duplicates of a delivery, but not the sales from it", async () => {
     const shop = new Shop();
     await shop.kernel.run(async () => {
       await shop.open();
@@ -257,38 +237,18 @@ describe("a counter that nodes share", () => {
       await shop.converged();
       await shop.kernel.sleep(2_000);
       const shown = await Promise.all(["eu", "us", "ap"].map((name) => shop.left(name)));
-      expect(shown).toEqual([shown[0], shown[0], shown[0]]);
-      for (const name of ["eu", "us", "ap"]) await shop.sellOut(name);
-      expect(shop.sold).toBeLessThanOrEqual(150);
+      expect([shop.sold, shown]).toEqual([2, [null, null, null]]);
     });
   });
 
   it("sells at once what a lone node began by a request that may be repeated", async () => {
-    const shop = new Shop(levelWith("duplicates"), ["eu"]);
+    const shop = new Shop(["eu"]);
     await shop.kernel.run(async () => {
       await shop.startAll();
       const mark = { id: new Uint8Array(16).fill(1), body: new Uint8Array(8).fill(1) };
       await shop.at("eu").write(write("tickets", begin, { idempotencyKey: mark }));
       await shop.sellOut("eu");
       expect(shop.sold).toBe(100);
-    });
-  });
-
-  it.each(["eu", "us"])("counts a delivery once that %s took before the feature level was raised", async (early) => {
-    const shop = new Shop();
-    await shop.kernel.run(async () => {
-      await shop.open();
-      const mark = { id: new Uint8Array(16).fill(1), body: new Uint8Array(8).fill(1) };
-      for (const other of ["eu", "ap"]) shop.kernel.cut("us", other);
-      shop.at(early).owners.agree(2);
-      for (const name of ["eu", "us"]) await shop.at(name).write(write("tickets", by(50), { idempotencyKey: mark }));
-      shop.at(early).owners.agree(levelWith("duplicates"));
-      shop.kernel.heal();
-      await shop.kernel.sleep(5_000);
-      await shop.converged();
-      for (const name of ["us", "eu", "ap"]) await shop.sellOut(name);
-      await shop.converged();
-      expect([shop.sold, await shop.left("eu")]).toEqual([150, 0]);
     });
   });
 

@@ -1,6 +1,5 @@
 import { expect, it } from "vitest";
 import { present } from "../../src/kernel/assert.ts";
-import { LEVEL_KNOWN } from "../../src/kernel/features.ts";
 import { EVERYONE } from "../sim/links.ts";
 import { put, ReplicaCluster, valuesOf } from "./cluster.ts";
 
@@ -15,7 +14,6 @@ class Scene {
 
   async prepare(): Promise<void> {
     const { cluster } = this;
-    cluster.featureLevel = LEVEL_KNOWN;
     cluster.tuning = { layout: { partitionBits: 2, leafBits: 2 } };
     await cluster.startAll();
     // Each restart adds a run, so that the short form of vectors leaves some out.

@@ -74,7 +74,7 @@ describe("a row that a disk kept in an old version", () => {
     await withPipeline(
       async (pipeline, _, { repair }) => {
         const { partition, leaf } = pipeline.place(KEY);
-        expect(await repair.answerRows({ partition, leaves: [leaf] }, { features: [] })).toMatchObject({
+        expect(await repair.answerRows({ partition, leaves: [leaf] })).toMatchObject({
           sound: [],
           rows: [],
         });
@@ -92,7 +92,7 @@ describe("a row that a disk kept in an old version", () => {
       const vector = pipeline.partition(partition).state.vector.encode();
       const sound = [leaf + 1];
       const link = { request: async () => ({ vector, sound, rows }) } as unknown as Link;
-      await repair.compareLeaves({ node: parseNodeId("us"), features: [], bulk: async () => link }, partition, [
+      await repair.compareLeaves({ node: parseNodeId("us"), bulk: async () => link }, partition, [
         leaf,
         ...sound,
       ]);

@@ -42,7 +42,7 @@ it("an encrypted bucket stores the digest of an entry and of its receipt only in
     alike,
   };
   const receipt = present(receiptOf(entry, EMPTY_ROW, []), "the entry has an idempotency key");
-  const row = receiptRow({ ...record, slot: 0 } as KeyLocation, receipt, 1, true);
+  const row = receiptRow({ ...record, slot: 0 } as KeyLocation, receipt, 1);
   expect(readReceipt(row.body).duplicates).toMatchObject([{ values: "alike", digest }]);
   const body = encodeEntry(entry);
   const readable = present(kindOfRow(row), "receipts are encrypted").remains(row.body);

@@ -1,55 +1,60 @@
 import { expect, it } from "vitest";
 import { BUCKET_TYPES } from "../../../crdt/type-names.ts";
-import { POLICIES, POLICY_NAMES } from "../../../src/core/conflicts/policy-names.ts";
-import { levelNeeded } from "../../../src/core/metadata/commands.ts";
+import { POLICY_NAMES } from "../../../src/core/conflicts/policy-names.ts";
+import { commandSchema, levelNeeded } from "../../../src/core/metadata/commands.ts";
 import { policySchema } from "../../../src/core/metadata/schemas.ts";
-import { LEVEL_KNOWN, levelWith } from "../../../src/kernel/features.ts";
+import { BASE_LEVEL, LEVEL_KNOWN } from "../../../src/kernel/features.ts";
 
-it("what nodes of level 1 can't read takes level 2", () => {
-  const kind = "set-policy";
-  const wishes = [
-    { policy: null },
-    { policy: { show: "max" } },
-    { policy: { show: "max", settle: true } },
-    { prefix: "a" },
-  ] as const;
-  expect(wishes.map((wish) => levelNeeded({ kind, ...wish }))).toEqual([1, 1, 2, 2]);
+const KINDS = commandSchema.options.map(({ shape }) => shape.kind.value);
+
+it("commands that change members or raise the level need level 1, and all others the base level", () => {
+  const below = KINDS.filter((kind) => levelNeeded({ kind }) !== BASE_LEVEL);
+  expect(below.toSorted()).toEqual([
+    "activate",
+    "decommission",
+    "demote",
+    "drain",
+    "drain-cancel",
+    "finalize",
+    "init",
+    "join",
+    "leave",
+    "maintenance",
+    "promote",
+    "raise-incarnation",
+    "remove",
+    "update-member",
+  ]);
+  expect(new Set(below.map((kind) => levelNeeded({ kind })))).toEqual(new Set([1]));
 });
 
-it("a drain that leaves fewer copies takes level 4", () => {
-  expect([levelNeeded({ kind: "drain" }), levelNeeded({ kind: "drain", fewerCopies: true })]).toEqual([1, 4]);
+it("a member command needs the base level if it has a field that level 1 doesn't know", () => {
+  expect(levelNeeded({ kind: "remove", request: "r1" })).toBe(BASE_LEVEL);
+  expect(levelNeeded({ kind: "drain", fewerCopies: true })).toBe(BASE_LEVEL);
 });
 
-it("what nodes of level 2 can't read takes level 3", () => {
-  const policy = { show: "max", r: "quorum" } as const;
-  expect(levelNeeded({ kind: "set-policy", policy })).toBe(3);
-  expect(levelNeeded({ kind: "set-text" })).toBe(3);
-  expect(levelNeeded({ kind: "set-schema" })).toBe(4);
+it("a right on exactly one bucket needs level 7", () => {
+  const levelOf = (...grants: object[]): number => levelNeeded({ kind: "set-role", grants });
+  expect([levelOf(), levelOf({}), levelOf({}, { exact: true })]).toEqual([BASE_LEVEL, BASE_LEVEL, 7]);
 });
 
-it("a home with the public hash takes level 4", () => {
-  expect([levelNeeded({ kind: "set-home" }), levelNeeded({ kind: "set-home", publicHash: true })]).toEqual([3, 4]);
+it("a removal that spares the last issuer needs level 7", () => {
+  expect(levelNeeded({ kind: "set-issuer", unlessLast: true })).toBe(7);
 });
 
-it("a table needs level 6 only if a column has a default", () => {
-  const column = { name: "n", type: "integer" as const, path: ["n"] };
-  const levels = [column, { ...column, defaultJson: "0" }].map((one) =>
-    levelNeeded({ kind: "set-table", declaration: { columns: [one] } }),
-  );
-  expect(levels).toEqual([2, 6]);
-});
+// Released nodes can't read a new policy or bucket type. Don't add it to the lists below: give it a feature, and make
+// `levelNeeded` return that feature's level for it.
 
 /** The highest level that a released version knows. */
-const RELEASED = 2;
+const RELEASED = 6;
 
-it("each policy takes the level of its table: for a new one, a level that no released version knows", () => {
-  const levels = POLICY_NAMES.map((show) => {
+it("a policy needs a level that no release knows, unless the releases have it", () => {
+  const levelOf = (show: string): number => {
     const policy = policySchema.parse({ show, ...(show === "region-order" && { regions: ["eu"] }) });
-    return [show, levelNeeded({ kind: "set-policy", policy })] as const;
-  });
-  expect(levels).toEqual(POLICY_NAMES.map((name) => [name, levelWith(POLICIES[name].feature)]));
-  expect(levels.filter(([, level]) => level > LEVEL_KNOWN)).toEqual([]);
-  expect(levels.filter(([, level]) => level <= RELEASED).map(([name]) => name)).toEqual([
+    const command = { kind: "set-policy", policy } as const;
+    return levelNeeded(command);
+  };
+  expect(POLICY_NAMES.filter((name) => levelOf(name) <= RELEASED)).toEqual([
     "lww",
     "siblings",
     "fww",
@@ -60,11 +65,15 @@ it("each policy takes the level of its table: for a new one, a level that no rel
     "json-merge",
     "region-order",
   ]);
+  expect(POLICY_NAMES.filter((name) => levelOf(name) > LEVEL_KNOWN)).toEqual([]);
 });
 
-it("a bucket's type takes a level that no released version knows, unless those versions have the type", () => {
-  const levelOf = (type: string | null): number => levelNeeded({ kind: "set-bucket", settings: { type } });
-  const known = [null, ...BUCKET_TYPES].filter((type) => levelOf(type) <= RELEASED);
-  expect(known).toEqual([null, "register", "counter", "flag", "set", "map"]);
+it("a bucket type needs a level that no release knows, unless the releases have it", () => {
+  const levelOf = (type: string): number => {
+    const command = { kind: "set-bucket", settings: { type } } as const;
+    return levelNeeded(command);
+  };
+  const known = BUCKET_TYPES.filter((type) => levelOf(type) <= RELEASED);
+  expect(known.toSorted()).toEqual(["counter", "document", "flag", "map", "register", "set"]);
   expect(BUCKET_TYPES.filter((type) => levelOf(type) > LEVEL_KNOWN)).toEqual([]);
 });

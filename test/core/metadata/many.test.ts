@@ -5,7 +5,7 @@ import { jsonBytesOf, withRow } from "../../../src/core/metadata/setting-command
 import { decodeStateTransfer, encodeStateTransfer } from "../../../src/core/metadata/state-transfer.ts";
 import { WatchFeed } from "../../../src/core/metadata/watch-feed.ts";
 import { present } from "../../../src/kernel/assert.ts";
-import { levelWith } from "../../../src/kernel/features.ts";
+import { BASE_LEVEL } from "../../../src/kernel/features.ts";
 import { Cluster, hashOfText, START_MS } from "./cluster.ts";
 
 const token = { hash: hashOfText("secret"), label: "", roles: ["reader"], expiresAtMs: START_MS + 1e9 };
@@ -22,13 +22,13 @@ function withTokens(count: number, featureLevel: number, label: string): Cluster
   return cluster;
 }
 
-it("from feature level 3 on, a cluster may have thousands of tokens", () => {
+it("a Raft log may add thousands of tokens from feature level 3 on, and 512 before", () => {
   const one = { ...token, token: "more" };
-  expect(withTokens(MAX.apiTokens, levelWith("largeTables") - 1, "").try("api-token-create", one)).toMatchObject({
+  expect(withTokens(MAX.apiTokens, 2, "").try("api-token-create", one)).toMatchObject({
     slug: "table-full",
     message: expect.stringContaining("512 tokens"),
   });
-  const cluster = withTokens(MANY_MAX - 1, levelWith("largeTables"), "").ok("api-token-create", one);
+  const cluster = withTokens(MANY_MAX - 1, 3, "").ok("api-token-create", one);
   expect(decodeState(encodeState(cluster.state))).toEqual(cluster.state);
   expect(cluster.try("api-token-create", { ...token, token: "toomany" })).toMatchObject({
     slug: "table-full",
@@ -37,7 +37,7 @@ it("from feature level 3 on, a cluster may have thousands of tokens", () => {
 });
 
 it("long labels leave room for fewer of them, so that a state always fits", () => {
-  const cluster = withTokens(3_500, levelWith("largeTables"), "€".repeat(64));
+  const cluster = withTokens(3_500, BASE_LEVEL, "€".repeat(64));
   expect(cluster.try("api-token-create", { ...token, token: "more" })).toMatchObject({
     slug: "table-full",
     message: expect.stringContaining("1 MiB of tokens"),
@@ -47,7 +47,7 @@ it("long labels leave room for fewer of them, so that a state always fits", () =
 });
 
 it("one more token costs no encoding of the others, and its table is measured as a whole one would be", () => {
-  const cluster = withTokens(1_000, levelWith("largeTables"), "€").ok("api-token-create", { ...token, token: "first" });
+  const cluster = withTokens(1_000, BASE_LEVEL, "€").ok("api-token-create", { ...token, token: "first" });
   const feed = new WatchFeed(cluster.state);
   encodeState(cluster.state);
   const stringify = vi.spyOn(JSON, "stringify");
@@ -69,7 +69,7 @@ it("one more token costs no encoding of the others, and its table is measured as
 });
 
 it("a start goes back through the last versions without the rows that they left alone", () => {
-  const cluster = withTokens(1_000, levelWith("largeTables"), "");
+  const cluster = withTokens(1_000, BASE_LEVEL, "");
   const feed = new WatchFeed(cluster.state);
   const commands = [
     ...["first", "second", "third"].map((one) => () => cluster.make("api-token-create", { ...token, token: one })),

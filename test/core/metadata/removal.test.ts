@@ -1,6 +1,5 @@
 import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { levelNeeded } from "../../../src/core/metadata/commands.ts";
 import type { HomeSettings } from "../../../src/core/metadata/homes.ts";
 import { holdersTag } from "../../../src/core/metadata/quorum-overlap.ts";
 import type { Decision } from "../../../src/core/metadata/raft-roles.ts";
@@ -109,10 +108,7 @@ describe("a member that is silent for days", () => {
     expect(membersOf(later(cared, 30))).toContain("n5");
   });
 
-  it("takes level 3 and at least a week; the four released settings are enough as before", () => {
-    const kind = "set-autopilot";
-    expect(levelNeeded({ kind, settings: SETTINGS })).toBe(1);
-    expect(levelNeeded({ kind, settings: { ...SETTINGS, removeAfterMs: 7 * DAY_MS } })).toBe(3);
+  it("is optional, and waits at least a week", () => {
     expect(autopilotSchema.safeParse(SETTINGS).success).toBe(true);
     expect(autopilotSchema.safeParse({ ...SETTINGS, removeAfterMs: 7 * DAY_MS - 1 }).success).toBe(false);
   });

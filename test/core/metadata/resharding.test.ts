@@ -1,6 +1,5 @@
 import { expect, it } from "vitest";
 import { whyNoRoom } from "../../../src/cluster/placement/resharding/preflight.ts";
-import { levelNeeded } from "../../../src/core/metadata/commands.ts";
 import { MOVES_MAX, PINS_AT_ONCE, PINS_MAX } from "../../../src/core/metadata/moves.ts";
 import { present } from "../../../src/kernel/assert.ts";
 import { GIB, specs, Table } from "../../cluster/placement/balancer/table.ts";
@@ -61,11 +60,7 @@ it("a resharded home is removed by its name", () => {
   expect(t.do("set-home", { home: "a", settings: null, holders: [] }).state.homes.size).toBe(0);
 });
 
-it("a resharding needs feature level 4, room for its pins, and room on the disks", () => {
-  expect([
-    levelNeeded({ kind: "reshard" }),
-    levelNeeded({ kind: "change-holders", steps: [{ cause: "load" }] }),
-  ]).toEqual([4, 4]);
+it("a resharding needs room for its pins, and room on the disks", () => {
   const t = begun();
   for (const all = named("a".repeat(60), PINS_MAX); all.length > 0;) lead(t, "pin", all.splice(0, PINS_AT_ONCE));
   expect(() => lead(t, "pin", ["a"])).toThrow(`at most ${PINS_MAX}`);

@@ -67,8 +67,7 @@ describe("documents of Yjs in three regions", () => {
     await cluster.kernel.run(async () => {
       await cluster.startAll();
       for (const [name, { node, replica }] of cluster.members) {
-        const mayEdit = (): void => {};
-        services.set(name, new Documents({ replica, timers: node.env.timers, limits: LIMITS, mayEdit }));
+        services.set(name, new Documents({ replica, timers: node.env.timers, limits: LIMITS }));
       }
       await body();
     });
@@ -172,7 +171,7 @@ describe("documents of Yjs in three regions", () => {
       await (await new Client().connect(at("ap"))).type("new");
       await cluster.converged();
       const { node, replica } = cluster.members.get("ap") as Member;
-      const again = new Documents({ replica, timers: node.env.timers, limits: LIMITS, mayEdit: () => {} });
+      const again = new Documents({ replica, timers: node.env.timers, limits: LIMITS });
       await idle.connect(again);
       expect((await new Client().connect(again)).text).toBe("new");
     }));

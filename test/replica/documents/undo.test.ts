@@ -76,7 +76,6 @@ test.each([
           replica,
           timers: node.env.timers,
           limits: deps.config.limits,
-          mayEdit: () => {},
         });
         const hub = new Hub({ documents, replica, clock: node.env.clock });
         nodes.set(name, { documents, app: openApp({ ...deps, replica, documents, hub, env: node.env }) });

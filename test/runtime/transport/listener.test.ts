@@ -14,7 +14,7 @@ async function atTheDoor(run: (come: () => Caller, peerListener: PeerListener) =
       heartbeatMs: 1_000,
       attribute: () => {},
     });
-    peerListener.serve(["delta"], { vectors: () => [], answer: () => Promise.resolve(null) });
+    peerListener.serve(["delta"], { answer: () => Promise.resolve(null) });
     await run(() => {
       const caller = new Caller();
       peerListener.accept(caller);

@@ -33,7 +33,6 @@ async function startNode(kernel: SimKernel, name: "a" | "b") {
   const links: ChannelLinks = {
     serve: (_, handler) =>
       listener.serve(["client"], {
-        vectors: () => [],
         answer: () => Promise.reject(new InputError("unknown-op", "unknown request")),
         linked: (link, { node }) =>
           new Channels(link, async (_, channel) => {
