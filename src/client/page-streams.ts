@@ -28,7 +28,7 @@ interface Init {
 }
 
 const sockets = new Map<string, PageSocket>();
-// Nodes that respond but accept no WebSockets, because they run an earlier version or are behind a proxy.
+// Nodes that respond but accept no WebSockets, because they are behind a proxy.
 const withoutWebSockets = new Set<string>();
 
 /** Like `fetch`, for a response that is a stream. */

@@ -81,7 +81,7 @@ export class Routes {
   /** Records the response to a request about a key, and starts a round of probes if one is due. */
   answered({ bucket: name }: Place, url: string, { headers }: Response, get: Get): void {
     const version = headers.get("starling-shard-map");
-    // The node is older, or the bucket has no home with the public hash. A single URL leaves no choice.
+    // The bucket has no home with the public hash. A single URL leaves no choice.
     if (version === null || this.#urls.length < 2) return void this.#buckets.delete(name);
     const bucket = this.#buckets.get(name) ?? { answers: 0, roundMs: 0, mapMs: 0 };
     // Reinsert the bucket to keep the map in LRU order.

@@ -51,7 +51,6 @@ export { type Ack, ackOf, type Written } from "./records/ack.ts";
 export { type Batch, tooManyItems } from "./records/batch.ts";
 export { weighBatch } from "./records/batch-weight.ts";
 export { mustBeTogether } from "./records/colocation.ts";
-export { DEVICE } from "./records/device-marks.ts";
 export { editSchema, editsSchema } from "./records/edits/schemas.ts";
 export { LOCKS_BUCKET } from "./records/locks.ts";
 export { createByMajority } from "./records/majority-create.ts";

@@ -47,7 +47,7 @@ test("a query shows nothing, then its rows as they are; or why there are none", 
 test("a query drops its rows when its person loses the table, and gets them back with her rights", async () => {
   const answers = [
     () => new Response(snapshot(row("cup", 3))),
-    () => Response.json({ type: "bad-sql", detail: "no such table: shop" }, { status: 400 }),
+    () => Response.json({ type: "bad-sql", detail: "no such table: shop", because: "unknown-table" }, { status: 400 }),
     () => lasting(snapshot(row("cup", 4))),
   ];
   const { starling } = recording((_, n) => answers[n - 1]?.() ?? refused());

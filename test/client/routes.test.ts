@@ -66,12 +66,12 @@ test("only the given URLs are asked, and a far holder is not preferred to a near
   expect(questions.sort()).toEqual(["eu1/health/ready", "eu1/v1/buckets/shop/shards", "us1/health/ready"]);
 });
 
-test("nothing is asked by a short script, with one URL, or of older nodes", async () => {
-  const [short, single, old] = [cluster(), cluster(["eu1"]), cluster()];
-  old.told.version = null;
+test("nothing is asked by a short script, with one URL, or for a bucket without a shard map", async () => {
+  const [short, single, plain] = [cluster(), cluster(["eu1"]), cluster()];
+  plain.told.version = null;
   await short.askedBy(undefined, KEYS.slice(0, 15));
-  for (const one of [single, old]) await one.learn();
-  expect([...short.questions, ...single.questions, ...old.questions]).toEqual([]);
+  for (const one of [single, plain]) await one.learn();
+  expect([...short.questions, ...single.questions, ...plain.questions]).toEqual([]);
 });
 
 test("a map that is refused changes nothing, and is asked for once in a round", async () => {

@@ -29,3 +29,8 @@ export async function served(
   const starling = connect({ nodes: ["http://eu", "http://us"], fetch: send, ...options });
   return { node, starling, asked } satisfies Served;
 }
+
+/** Removes the node's other owner, which is nowhere. New stock can't be sold until a majority has it. */
+export function asOnlyOwner({ replica: { owners } }: RealNode): void {
+  owners.set(owners.all.filter(({ id }) => id === owners.self));
+}

@@ -28,7 +28,7 @@ let tarball = "";
 const RELEASED_EXPORTS = [
   ...["package.json", "gossip", "gossip/machine"],
   ...["client", "client/preload", "client/query", "client/react", "client/offline"],
-  ...["legacy", "react", "select", "sign-out", "sqlite", "storage", "test-kit"].map((name) => `client/offline/${name}`),
+  ...["react", "select", "sign-out", "sqlite", "storage", "test-kit"].map((name) => `client/offline/${name}`),
 ];
 
 interface Component {

@@ -3,7 +3,7 @@
 
 import { StarlingError } from "../errors.ts";
 import { UPLOAD_TRIES } from "../files.ts";
-import { type Attempt, CHARS_MAX, joined, type Limits, type Wire } from "./batch.ts";
+import { type Attempt, CHARS_MAX, firstBatch, joined, type Limits } from "./batch.ts";
 import type { Edit, Place, Refusal, Sending } from "./device.ts";
 
 // Nodes recognize a retry that another node has taken for a day at least.
@@ -72,7 +72,7 @@ export type Decision = {
   /** Return to an earlier state, and so send the last batch again. */
   | { readonly action: "roll-back"; readonly sending: Sending }
   /** A node has responded that it has the batch. */
-  | { readonly action: "taken"; readonly attempt: Attempt; readonly response: unknown }
+  | { readonly action: "taken"; readonly attempt: Attempt }
   /** The feed has confirmed the batch, whose response is lost. */
   | { readonly action: "confirmed"; readonly attempt: Attempt }
   /** List the batch as refused. */
@@ -103,8 +103,6 @@ export function whenEmpty({ sending: { sent } }: QueueState): Decision {
 export interface Waiting {
   /** At least one. If a batch has no response yet, only its edits. */
   readonly edits: readonly Edit[];
-  /** The format of the first edit. */
-  readonly wire: Wire;
   /** True if an older version of the application has sent these edits, and this version would rewrite them. */
   readonly isOutdated: boolean;
 }
@@ -112,15 +110,14 @@ export interface Waiting {
 /** Chooses the next batch for a node whose feed is live. */
 export function beforeRequest(state: QueueState, node: string, waiting: Waiting): Decision | Request {
   const { sending, place, memory, nowMs, version } = state;
-  const { wire, isOutdated } = waiting;
+  const { isOutdated } = waiting;
   const before = sending.sent;
-  const mayRewrite = isOutdated && wire.mayRewrite;
   // The edits that were applied in their old form end first, so that the journal has them as the nodes do.
-  const applied = mayRewrite ? waiting.edits.filter(({ n }) => n <= place.counted) : [];
-  const edits = wire.nextBatch(applied.length > 0 ? applied : waiting.edits, memory, before !== undefined);
+  const applied = isOutdated ? waiting.edits.filter(({ n }) => n <= place.counted) : [];
+  const edits = firstBatch(applied.length > 0 ? applied : waiting.edits, memory);
   const others = before?.nodes.filter((other) => other !== node) ?? [];
-  const attempt = { node, edits, wire, before, others, isOutdated, marks: place.marks };
-  if (before && mayRewrite && applied.length === 0) {
+  const attempt = { node, edits, before, others, isOutdated, marks: place.marks };
+  if (before && isOutdated && applied.length === 0) {
     // This node's feed shows that it hasn't applied the old form. If no other node got that form, the batch becomes one
     // of this version, and is rewritten. Otherwise the old form is repeated only if those nodes stay unreachable.
     if (others.length === 0)
@@ -130,17 +127,13 @@ export function beforeRequest(state: QueueState, node: string, waiting: Waiting)
   const ageMs = before ? Math.round(Math.abs(nowMs - before.atMs)) : 0;
   const isOld = ageMs > RECEIPT_MS;
   // Only a response says whether a write level was met.
-  const needsResponse = wire.needsResponse || place.needsAnswer;
-  if (isConfirmed(state, edits) && (isOld || !needsResponse)) return { action: "confirmed", attempt };
-  // Receipts no longer match an old batch, so the node decides whether another one may have it. If the node can't
-  // decide that, only addresses tell.
-  const nodeDecides = isOld && wire.carriesAge;
-  if (isOld && !nodeDecides && others.length > 0) return inDoubt(state, attempt);
+  if (isConfirmed(state, edits) && (isOld || !place.needsAnswer)) return { action: "confirmed", attempt };
   const [first] = edits as [Edit];
   // A batch that may have been applied needs no upload, unless a node says so.
   if (first.files && (!before || memory.timesIncomplete > 0) && memory.uploaded !== node + first.name)
     return { action: "upload", attempt };
-  return { action: "send", attempt: { ...attempt, retryAgeMs: nodeDecides ? ageMs : undefined } };
+  // Receipts no longer match an old batch, so the node decides whether another one may have it.
+  return { action: "send", attempt: { ...attempt, retryAgeMs: isOld ? ageMs : undefined } };
 }
 
 /** True if the queue has waited long enough for writes that nodes are missing. */
@@ -158,7 +151,7 @@ export function afterSuccess(state: QueueState, attempt: Attempt, response: unkn
     editsMax: Math.min(EDITS_MAX, 2 * editsMax),
     missingSinceMs: isStillMissing ? missingSinceMs : undefined,
   };
-  return { action: "taken", attempt, response, memory };
+  return { action: "taken", attempt, memory };
 }
 
 /** The connection broke, or the request timed out. */
@@ -199,7 +192,7 @@ function mayPass({ slug, status }: StarlingError): boolean {
 
 /** The node has not applied the batch, and would refuse it again. */
 function afterRefusal(state: QueueState, attempt: Attempt, failure: Failure): Decision {
-  const { edits, wire, before, others } = attempt;
+  const { edits, before, others } = attempt;
   const { slug, status, problem } = failure.error;
   const { timesIncomplete } = state.memory;
   if (isConfirmed(state, edits)) return { action: "confirmed", attempt };
@@ -208,11 +201,13 @@ function afterRefusal(state: QueueState, attempt: Attempt, failure: Failure): De
     const sent = before && others.length > 0 ? { ...before, nodes: others } : undefined;
     return { action: "continue", note: { sent }, memory: { uploaded: "", timesIncomplete: timesIncomplete + 1 } };
   }
-  const smaller = edits.length > 1 && wire.split(attempt, problem.item as number | undefined);
-  if (smaller) {
+  if (edits.length > 1) {
+    // The edits before the refused one go first, and then that edit goes alone.
+    const editOfItem = edits.flatMap(({ parts }, at) => parts.map(() => at));
+    const editsMax = Math.max(1, editOfItem[problem.item as number] ?? edits.length >> 1);
     const isTooLarge = status === 413 && (slug === "proxy" || slug === "body-too-large");
-    const memory = { editsMax: smaller.editsMax, ...(isTooLarge && { charsMax: charsOf(edits) >> 1 }) };
-    return { action: "continue", note: { sent: smaller.sent }, memory };
+    const memory = { editsMax, ...(isTooLarge && { charsMax: charsOf(edits) >> 1 }) };
+    return { action: "continue", note: { sent: before }, memory };
   }
   // This node may refuse what another one has taken: this very edit may have sold the last box there.
   if (others.length > 0) return inDoubt(state, attempt);

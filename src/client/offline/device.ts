@@ -5,7 +5,6 @@ import type { Op } from "../op.ts";
 import type { Path } from "../places.ts";
 import type { Typed } from "../typed-values.ts";
 import type { FileBytes } from "../types.ts";
-import type { LegacyEdit, LegacySaw, LegacySending } from "./legacy/types.ts";
 
 export type { FileBytes, Path };
 
@@ -64,9 +63,9 @@ export interface FeedRecord extends Partial<Typed> {
   /** If some of its values expire before the others: when, and the record from then on. */
   readonly until?: string;
   readonly rest?: FeedRecord;
-  /** A hash of what clients wrote in the record. Earlier releases don't send it. */
+  /** A hash of what clients wrote in the record. The first release stored none. */
   readonly revision?: string;
-  /** Nodes send these two from feature level 5 on. */
+  /** Absent in a local store that is not converted yet (old-formats/conversion.ts). */
   readonly names?: NameTree;
   readonly incarnations?: readonly number[] | undefined;
   /** The ids of this device's confirmed edits that the node was missing when it sent the record. */
@@ -76,7 +75,7 @@ export interface FeedRecord extends Partial<Typed> {
 /** The names of values, in the shape of the values: an object for a map, a list for a set, and otherwise one text (values.ts). */
 export type NameTree = string | readonly string[] | { readonly [field: string]: NameTree };
 
-/** Earlier releases send no authors. */
+/** The first release stored no authors. */
 export interface FeedSibling {
   readonly path?: Path;
   readonly value: unknown;
@@ -109,11 +108,11 @@ export interface Place {
   readonly counted: number;
   /** True if the bucket's writes must reach several nodes. An edit then has arrived only with its response. */
   readonly needsAnswer?: boolean | undefined;
-  /** The largest value that the node takes. Older nodes don't report it. */
+  /** The largest value that the node takes. */
   readonly valueBytesMax?: number | undefined;
   /** Set if all records have names. It changes when the bucket moves. */
   readonly home?: string | undefined;
-  /** Names the keys that the user might read at the last snapshot. Nodes send it from feature level 5 on. */
+  /** Names the keys that the user might read at the last snapshot. */
   readonly rights?: string | undefined;
   /** By the index of their shard. */
   readonly marks?: Readonly<Record<string, Mark>> | undefined;
@@ -124,7 +123,7 @@ export interface Place {
 }
 
 /** How far the queue was sent. */
-export interface Sending extends LegacySending {
+export interface Sending {
   /** The name of this local store at the nodes. */
   readonly device: string;
   /** The number of the last edit that was taken or refused. */
@@ -138,7 +137,7 @@ export interface Sending extends LegacySending {
         readonly nodes: readonly string[];
         /** The version of the application whose form they have. It rises once no node can have applied the old form. */
         readonly version?: number | undefined;
-        /** False if they went without names (legacy/). */
+        /** False or absent if an earlier release has sent them without names. */
         readonly isNamed?: boolean;
       }
     | undefined;
@@ -161,7 +160,7 @@ export interface Clock {
 }
 
 /** What the author of an edit saw of one record. */
-export interface Saw extends LegacySaw {
+export interface Saw {
   /** Null if there was no record, and empty if it came without a revision. Undefined if not even that is known. */
   readonly revision?: string | null | undefined;
   /** When the record expires. Null if it doesn't, and undefined if the device's own edits may change that, or if it doesn't matter. */
@@ -201,12 +200,12 @@ export interface Taken {
   readonly counts: readonly (readonly Count[])[];
 }
 
-export interface Edit extends LegacyEdit {
+export interface Edit {
   /** Its place in the queue, the same for all tabs. Infinity until it is on the disk. */
   readonly n: number;
   /** Random: a profile that was restored from a backup would give a number twice. */
   readonly name: string;
-  /** The id of the values that it writes. Absent if the edit names no values (legacy/). */
+  /** The id of the values that it writes. Absent until the edit is converted (old-formats/conversion.ts). */
   readonly id?: number | undefined;
   /** The ids that it had before it was refused and sent again. */
   readonly formerIds?: readonly number[];
@@ -232,6 +231,9 @@ export interface Edit extends LegacyEdit {
   readonly isConfirmed?: boolean | undefined;
   /** True if the cluster has lost it after it was confirmed. */
   readonly isLost?: boolean | undefined;
+  /** Empty in the entry that stands for lost work which the device no longer has. An earlier release stored the
+   *  operations here that it had listed after a restore. */
+  readonly repeats?: readonly unknown[] | undefined;
   /** The version of the application whose records its operations fit. Absent counts as 0. */
   readonly version?: number | undefined;
   /** The files that it attaches, by the names of their uploads. An edit that is sent again has the same names. */
@@ -244,8 +246,8 @@ export interface Refusal {
   readonly field?: string | undefined;
   /** The record that was the reason. */
   readonly key?: string | undefined;
-  /** The name of a batch without names that may have been applied. If the feed confirms it, the edit is no longer refused. */
-  readonly batch?: string;
+  /** How the name of a batch without names ends. If a mark has that batch, the edit is no longer refused. */
+  readonly batch?: string | undefined;
   /** True if the edit is refused because an earlier one was. */
   readonly isBehind?: boolean;
   /** True if `upgrade` has moved a removal of this edit, or of an earlier one. */

@@ -12,20 +12,21 @@ import {
   withNews,
 } from "./journal.ts";
 import { exists, type LocalStore } from "./local-store.ts";
+import { appliedAfterAll, lastMarked } from "./old-formats/batch-marks.ts";
 
 // Turns the events of the change feed between two tokens into one change of the local store.
 
 export interface FeedGroup {
   readonly records: Map<string, FeedRecord>;
   readonly marks: MarkEvent[];
-  /** The names of the last batches without names. */
+  /** From the events `mark` (old-formats/batch-marks.ts). */
   readonly batches: string[];
   /** True if the records are a snapshot. */
   readonly isWhole?: boolean;
   readonly shards?: readonly number[] | undefined;
   /** True if the cluster has lost writes that the device had seen. */
   isLost?: boolean | undefined;
-  /** Set if the stream names values. */
+  /** Absent if the group comes from no stream. */
   readonly home?: string | undefined;
   readonly rights?: string | undefined;
   /** True if the device has just taken a new name, to which the marks don't belong. */
@@ -46,10 +47,10 @@ export function newsOf(
   const numbers = events.flatMap((mark) => mark.batches.flatMap(({ edits }) => edits.map(({ n }) => n)));
   const counted = Math.max(
     place.counted,
-    isRenamed || isForbidden ? sending.answered : store.lastMarked(batches),
+    isRenamed || isForbidden ? sending.answered : lastMarked(store.queue, batches),
     ...numbers,
   );
-  const settled = store.refused.filter(({ refusal }) => batches.includes(refusal?.batch as string)).map(confirmed);
+  const settled = appliedAfterAll(store.refused, batches).map(confirmed);
 
   const isMove = Boolean(place.home && home && place.home !== home);
   const isRestored = !place.token && store.records.size + store.journal.chars > 0;

@@ -1,10 +1,10 @@
 import { placeOf } from "../places.ts";
-import { numberIn } from "./batch.ts";
 import { dependentsOf } from "./dependent-edits.ts";
 import type { Count, Edit, FeedRecord, Mark, NumberRange, Place, Refusal, Taken } from "./device.ts";
 import { partsOf } from "./edit-index.ts";
 import type { LocalStore } from "./local-store.ts";
 import { idIn, rangesIn, rangesLeft } from "./names.ts";
+import { BATCH_MARK, numberIn } from "./old-formats/batch-marks.ts";
 import { type Item, itemsOf, withPart } from "./values.ts";
 
 // The journal keeps the device's confirmed edits, and the marks say which of them a node has. An edit that a node is missing shows on top
@@ -12,8 +12,6 @@ import { type Item, itemsOf, withPart } from "./values.ts";
 
 /** The size of the journal, as JSON. The oldest edits leave it first. */
 export const JOURNAL_CHARS_MAX = 5_000_000;
-/** Stands for the marks of batches without names, in `Place.dropped`. */
-export const LEGACY_MARK = -1;
 
 export const RESTORED = { slug: "restored", detail: "the cluster was restored from a backup that lacks this edit" };
 export const NODE_LOST = { slug: "outcome-unknown", detail: "the node that has taken this edit is lost" };
@@ -100,7 +98,7 @@ export interface Loss {
   /** True after a move, when only an edit that a mark has listed can be known as lost. */
   readonly isMove?: boolean;
   readonly marks: Marks;
-  /** The names of the last batches without names. */
+  /** From the events `mark` (old-formats/batch-marks.ts). */
   readonly batches: readonly string[];
   /** The number of the last edit that the feed has confirmed, including this snapshot. */
   readonly counted: number;
@@ -125,12 +123,12 @@ export function lostEdits(store: LocalStore, { why, isMove, marks, batches, coun
   });
   const [, n] =
     Object.entries(store.place.dropped ?? {}).find(([index, last]) =>
-      Number(index) === LEGACY_MARK ? !isMove && last > lastBatch : !has(marks, index, last),
+      Number(index) === BATCH_MARK ? !isMove && last > lastBatch : !has(marks, index, last),
     ) ?? [];
   const { prefix: key = "", version } = store.options;
   const entry = { name: `dropped-${n}`, seen: "", counted: 0, atMs: store.device.nowMs(), version, repeats: [] };
   const forgotten = n ? [{ ...entry, n, parts: [{ key, ops: [] }], refusal: FORGOTTEN }] : [];
-  // An edit that was sent waits, too, until the feed confirms it. But a batch without names can only be sent again unchanged.
+  // An edit that was sent waits, too, until the feed confirms it. The conversion lists a batch without names.
   const { sent } = store.sending.taken ?? store.sending;
   const waiting = store.queue.filter(
     ({ n, refusal }) => !refusal && n > counted && (sent?.isNamed || n > store.sentTo),
@@ -168,7 +166,7 @@ export function dropping(
   const gone = (excess > 0 || mustGo ? store.journal.all() : []).filter((edit) => {
     if (excess <= 0 && !mustGo?.(edit)) return false;
     excess -= JSON.stringify(edit).length;
-    const [, index, n] = edit.taken?.at.at(-1) ?? ["", LEGACY_MARK, edit.n];
+    const [, index, n] = edit.taken?.at.at(-1) ?? ["", BATCH_MARK, edit.n];
     dropped[index] = Math.max(dropped[index] ?? 0, n);
     return true;
   });

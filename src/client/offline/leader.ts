@@ -4,6 +4,8 @@ import type { FeedRecord, News, Status } from "./device.ts";
 import { type FeedGroup, newsOf } from "./feed-group.ts";
 import type { MarkEvent } from "./journal.ts";
 import { type LocalStore, UNTRIED } from "./local-store.ts";
+import { needsConversion, withConversion } from "./old-formats/conversion.ts";
+import { adoptedWork } from "./old-formats/stored-work.ts";
 import { makeSave, type Save } from "./persistence.ts";
 import { Sender } from "./sender.ts";
 
@@ -43,7 +45,7 @@ export class Leader {
   #lastRead = 0;
   #valueBytesMax: number | undefined;
   #needsAnswer: boolean | undefined;
-  /** True while the local store needs a snapshot, because its records have no names and the cluster now sends them. */
+  /** True while the local store needs a snapshot, because an earlier release has stored records without names. */
   #needsNames = false;
   #isWoken = false;
   #wake?: () => void;
@@ -186,7 +188,8 @@ export class Leader {
   async #follow(request: Requester, end: AbortController, onLive: () => void): Promise<void> {
     const [link, store] = [this.#link, this.#store];
     const { body, headers } = await this.#openFeed(request, end);
-    const home = headers.get("starling-ids") ?? undefined;
+    const home = headers.get("starling-ids");
+    if (!home) throw new StarlingError("level-not-final", "the cluster must be upgraded to feature level 6", 409);
     this.#valueBytesMax = Number(headers.get("starling-value-bytes-max")) || undefined;
     await this.#sender.begin(headers);
     const reader = (body as ReadableStream<Uint8Array>).getReader();
@@ -206,14 +209,13 @@ export class Leader {
         if (kind === "mark" || kind === "edits") this.#needsAnswer = data.level !== undefined;
         if (kind === "record" || kind === "deleted") group.records.set(data.key, data);
         if (kind !== "token") continue;
+        // The old token has only shown that the cluster has lost nothing. The records stay as the authors saw them.
+        this.#needsNames = !group.isWhole && !store.place.home;
+        if (this.#needsNames) throw RECONNECT;
         const isRenamed = await this.#sender.noteMarks(group);
         await this.#keep({ ...group, home, rights: headers.get("starling-rights") ?? undefined, isRenamed }, token);
         // The stream has the marks of the device's old name.
         if (isRenamed) return;
-        this.#needsNames = Boolean(home && !store.place.home);
-        // Names in a stream without a home mean that the feature level has risen since it began.
-        const hasRisen = !home && [...group.records.values()].some(({ names }) => names);
-        if (this.#needsNames || hasRisen) throw RECONNECT;
         group = emptyGroup();
         onLive();
       }
@@ -240,13 +242,12 @@ export class Leader {
   /** Stores in one step what belongs together: the records, the token, and which edits they contain. */
   async #keep(group: FeedGroup, token: string): Promise<boolean> {
     const store = this.#store;
-    if (store.place.losses === undefined && store.place.counted > 0) {
-      const { adoptedWork } = await import("./legacy/wire.ts");
-      await this.#save(() => adoptedWork(store));
-    }
+    if (store.place.losses === undefined && store.place.counted > 0) await this.#save(() => adoptedWork(store));
+    const stored = token && needsConversion(store) && (await store.readQueue(store.place.counted));
     return this.#save(() => {
       const needsAnswer = this.#needsAnswer ?? store.place.needsAnswer;
-      return newsOf(store, group, { token, needsAnswer, valueBytesMax: this.#valueBytesMax });
+      const news = newsOf(store, group, { token, needsAnswer, valueBytesMax: this.#valueBytesMax });
+      return stored ? withConversion(store, stored, news) : news;
     });
   }
 }

@@ -113,11 +113,6 @@ export class LocalStore {
     return Math.max(this.place.counted, this.sending.answered, this.sending.sent?.to ?? 0);
   }
 
-  /** The number of the queue's last edit with which one of these batches ends, or 0. */
-  lastMarked(marks: readonly string[]): number {
-    return this.queue.findLast(({ name }) => marks.some((mark) => mark.endsWith(name)))?.n ?? 0;
-  }
-
   async load(): Promise<void> {
     const [stored, edits] = await this.device.read();
     this.lastInherited ??= edits.at(-1)?.n ?? 0;

@@ -245,8 +245,7 @@ class OpenStore {
         else if (store.link[2] && store.sentTo > 0) return;
         else if (mustReconnect && store.link[0] === "live" && (store.place.serial === serial || !store.place.token))
           return;
-        // A node of an earlier release sends no clock. Only its response, and not its feed, reports that removals had no effect.
-        else if ((store.sending.sent && !store.sending.clock ? store.queue : store.unsent).some(isMine)) return;
+        else if (store.unsent.some(isMine)) return;
         resolve();
         this.#waiting.delete(check);
       };
@@ -302,13 +301,11 @@ class OpenStore {
         const before = store.typed(key);
         store.codec.checkRequired(key, [before && plain(before, key), value && plain(value, key)], refuse);
       }
-    const empties = [...after.values()].includes(undefined);
     const version = old?.version ?? store.options.version;
     // The parts of a stored edit must keep their positions.
     const parts = old ? given : joined([{ parts: given }]);
     const edit = {
       parts,
-      empties,
       ...(version && { version }),
       ...(Object.keys(files).length > 0 && { files }),
       ...(old && parts.length > 0 ? sightAgain(store, old) : sightOf(store, parts)),

@@ -1,6 +1,6 @@
 import { StarlingError } from "../errors.ts";
 import { type AskForUpload, PART_MS, Pace, upload } from "../files.ts";
-import { type Attempt, type Ending, joined, nameOf, numberIn, type Wire } from "./batch.ts";
+import { type Attempt, joined } from "./batch.ts";
 import type { Link } from "./connection.ts";
 import {
   afterError,
@@ -22,9 +22,11 @@ import type { Edit, Refusal, Sending } from "./device.ts";
 import type { FeedGroup } from "./feed-group.ts";
 import { keysMissingFrom } from "./journal.ts";
 import type { LocalStore } from "./local-store.ts";
+import { numberIn } from "./old-formats/batch-marks.ts";
+import { withConversion } from "./old-formats/conversion.ts";
 import type { Save } from "./persistence.ts";
 import { upgradedQueue, wouldRewrite } from "./upgrade.ts";
-import { namedWire } from "./wire.ts";
+import { bodyOf } from "./wire.ts";
 
 // A batch of 1 MB needs this on a slow line.
 const RESPONSE_MS = 60_000;
@@ -36,9 +38,8 @@ export class Sender {
   readonly #store: LocalStore;
   readonly #link: Link;
   readonly #save: Save;
-  #legacyWire?: Wire;
-  /** The response headers of the latest feed. */
-  #headers?: Headers;
+  /** The user's name at the node of the latest feed. */
+  #caller: string | undefined;
   #memory: Memory = NEW_MEMORY;
   #whyPaused: string | undefined;
   #pace?: Pace;
@@ -66,17 +67,11 @@ export class Sender {
 
   /** Notes a node's response headers when its feed begins. */
   async begin(headers: Headers): Promise<void> {
-    this.#headers = headers;
+    this.#caller = headers.get("starling-caller") ?? undefined;
     const nodeMs = Number(headers.get("starling-clock"));
     const { sending, device } = this.#store;
     const { caller = this.#caller } = sending;
-    if (nodeMs)
-      await this.#note({ caller, clock: { nodeMs, deviceMs: device.nowMs(), monotonicMs: device.monotonicMs?.() } });
-  }
-
-  /** The user's name at the node. */
-  get #caller(): string | undefined {
-    return this.#headers?.get("starling-caller") ?? undefined;
+    await this.#note({ caller, clock: { nodeMs, deviceMs: device.nowMs(), monotonicMs: device.monotonicMs?.() } });
   }
 
   /** The cluster was restored. Edits that the feed has confirmed are listed if they are lost, so they must not be sent again. Edits that
@@ -101,19 +96,11 @@ export class Sender {
       ...batches.filter((batch) => !queue.some(({ name }) => batch.endsWith(name))).map(numberIn),
     ].filter((n) => n > Math.max(sending.answered, place.counted));
     const caller = this.#caller ?? sending.caller;
-    const isRenamed = foreign.length > 0 || caller !== sending.caller;
-    const last = isRenamed ? Math.max(...foreign, sending.sent?.to ?? 0) : store.lastMarked(batches);
-    if (!isRenamed && last <= store.sentTo) return false;
-    // Otherwise a mark names a batch without names, which a full disk couldn't note before its tab ended.
+    if (foreign.length === 0 && caller === sending.caller) return false;
+    const last = Math.max(...foreign, sending.sent?.to ?? 0);
     const edits = (await this.waiting()).filter(({ n }) => n <= last);
-    const ending = edits[0] && (await this.#wireFor(edits[0])).ended?.(edits, undefined, !isRenamed);
-    const renamed = { caller, device: device.newName(), after: undefined, taken: undefined, inDoubt: undefined };
-    if (!isRenamed) await this.#end(edits, undefined, ending);
-    else
-      await this.#end(edits, foreign.length > 0 ? ROLLED_BACK : RENAMED, {
-        sending: { ...ending?.sending, ...renamed },
-      });
-    return isRenamed;
+    const renamed = { caller, device: device.newName(), taken: undefined, inDoubt: undefined };
+    return this.#end(edits, foreign.length > 0 ? ROLLED_BACK : RENAMED, renamed);
   }
 
   /** Returns the edits that have no response. */
@@ -128,17 +115,8 @@ export class Sender {
   async refuse(refusal: Refusal): Promise<void> {
     const edits = await this.waiting();
     const sent = edits.filter(({ n }) => n <= (this.#store.sending.sent?.to ?? 0));
-    await this.#end(sent, { ...UNKNOWN, batch: nameOf(sent) });
+    await this.#end(sent, UNKNOWN);
     await this.#end(edits.slice(sent.length), refusal);
-  }
-
-  async #wireFor({ id }: Edit): Promise<Wire> {
-    const [store, { bucket }] = [this.#store, this.#link];
-    const { sent } = store.sending;
-    if (id && (sent ? sent.isNamed : true) && this.#headers?.has("starling-ids")) return namedWire(store, bucket);
-    const { LegacyWire } = await import("./legacy/wire.ts");
-    this.#legacyWire ??= new LegacyWire(store, bucket, () => !this.#headers?.has("starling-clock"));
-    return this.#legacyWire;
   }
 
   get #state(): QueueState {
@@ -158,15 +136,17 @@ export class Sender {
     if (held) return this.#carryOut(held);
     this.#remember({ takenSinceMs: undefined });
     const { sent } = this.#store.sending;
-    const waiting = (await this.#upgraded(await this.waiting())).filter(({ n }) => n <= (sent?.to ?? Infinity));
-    const wire = waiting[0] && (await this.#wireFor(waiting[0]));
+    const stored = await this.waiting();
+    // A tab with an earlier library has added it, or it was refused and is sent again.
+    if (stored.some(({ id }) => !id)) return this.#save(() => withConversion(this.#store, stored));
+    const waiting = (await this.#upgraded(stored)).filter(({ n }) => n <= (sent?.to ?? Infinity));
     // Meanwhile, the feed may have ended the batch that was under way.
     if (this.#store.sending.sent !== sent) return true;
-    if (!wire) return this.#carryOut(whenEmpty(this.#state));
+    if (waiting.length === 0) return this.#carryOut(whenEmpty(this.#state));
     const { options } = this.#store;
     const isOfOlderVersion = sent !== undefined && (sent.version ?? 0) < (options.version ?? 0);
     const isOutdated = isOfOlderVersion && waiting.some((edit) => wouldRewrite(edit, options));
-    const next = beforeRequest(this.#state, node, { edits: waiting, wire, isOutdated });
+    const next = beforeRequest(this.#state, node, { edits: waiting, isOutdated });
     if (next.action === "upload") return this.#upload(node, end, next.attempt);
     if (next.action === "send") return this.#send(end, next.attempt);
     return this.#carryOut(next);
@@ -186,38 +166,26 @@ export class Sender {
         throw decision.error;
       case "roll-back":
         return this.#save(() => ({ sending: decision.sending }));
-      case "taken": {
-        const { edits, wire } = decision.attempt;
-        const ending = wire.ended?.(edits, decision.response, false);
-        return this.#end(edits, undefined, { ...ending, sending: { taken: this.#store.sending, ...ending?.sending } });
-      }
-      case "confirmed": {
-        const { edits, wire, others } = decision.attempt;
-        return this.#end(edits, undefined, wire.ended?.(edits, undefined, others.length > 0));
-      }
+      case "taken":
+        return this.#end(decision.attempt.edits, undefined, { taken: this.#store.sending });
+      case "confirmed":
+        return this.#end(decision.attempt.edits);
       case "refuse":
         return this.#end(decision.attempt.edits, decision.refusal, {}, Boolean(decision.attempt.before));
-      case "give-up": {
-        const { edits, wire } = decision.attempt;
-        const { refused = [] } = wire.ended?.(edits, undefined, true) ?? {};
-        return this.#end(edits, { ...UNKNOWN, batch: nameOf(edits) }, { refused });
-      }
+      case "give-up":
+        return this.#end(decision.attempt.edits, UNKNOWN);
     }
   }
 
-  async #send(end: AbortController, planned: Attempt): Promise<boolean> {
-    const request = await this.#link.to(planned.node, end);
-    const attempt = await this.#noteAttempt(planned);
+  async #send(end: AbortController, attempt: Attempt): Promise<boolean> {
+    const request = await this.#link.to(attempt.node, end);
+    await this.#noteAttempt(attempt);
     // The next tab knows nothing of this batch, and an application's `fetch` may send it despite its aborted signal.
     if (this.#store.isClosed) return false;
     let response: unknown;
     try {
-      const { headers, body } = attempt.wire.requestOf(attempt.edits, isLate(this.#state), attempt.retryAgeMs);
-      const init = {
-        method: "POST",
-        headers: { "content-type": "application/json", ...headers },
-        body: JSON.stringify(body),
-      };
+      const body = JSON.stringify(bodyOf(this.#store, this.#link.bucket, attempt, isLate(this.#state)));
+      const init = { method: "POST", headers: { "content-type": "application/json" }, body };
       const result = request("/v1/batch?atomic", init).then((head) => head.json());
       response = await this.#link.within(end, result, RESPONSE_MS);
     } catch (error) {
@@ -227,18 +195,14 @@ export class Sender {
     return this.#carryOut(afterSuccess(this.#state, attempt, response));
   }
 
-  /** Notes a batch before it is sent, so that the next tab knows which edits may have been applied. Returns what may be
-   *  sent, which can be less if the disk is full. */
-  async #noteAttempt(attempt: Attempt): Promise<Attempt> {
+  /** Notes a batch before it is sent, so that the next tab knows which edits may have been applied. */
+  async #noteAttempt({ node, edits, before, others }: Attempt): Promise<void> {
     const store = this.#store;
-    const { node, edits, wire, before, others } = attempt;
     const { answered } = store.sending;
-    const first = { to: lastOf(edits), version: store.options.version, isNamed: wire.isNamed };
+    const first = { to: lastOf(edits), version: store.options.version, isNamed: true };
     const sent = { atMs: store.device.nowMs(), ...(before ?? first), nodes: [...others, node] };
     const change = { taken: undefined, answered: before ? answered : Math.max(answered, store.place.counted), sent };
-    const isNoted = await this.#save(() => ({ sending: { ...store.sending, ...change } }));
-    const safe = isNoted || before ? edits : wire.withoutNote(edits);
-    return safe.length < edits.length ? this.#noteAttempt({ ...attempt, edits: safe }) : attempt;
+    await this.#note(change);
   }
 
   /** Rewrites the edits of older versions on the disk, and returns those that can be sent. */
@@ -270,8 +234,8 @@ export class Sender {
         await upload({ send: request, pace: this.#pace }, link.bucket, key, ops, edit.files ?? {});
       } catch (error) {
         if (!(error instanceof StarlingError)) throw error;
-        // No wait helps a file that can't be read or a key that no URL holds, and the queue must not wait for an upgrade of the cluster.
-        const isFinal = /file-unreadable|bad-key|level-not-final/.test(error.slug);
+        // No wait helps a file that can't be read or a key that no URL holds.
+        const isFinal = /file-unreadable|bad-key/.test(error.slug);
         return this.#notTaken(attempt, Object.assign(error, { problem: { item } }), isFinal);
       }
     this.#remember({ uploaded: node + edit.name });
@@ -279,15 +243,18 @@ export class Sender {
   }
 
   #notTaken(attempt: Attempt, error: StarlingError, isFinal = false): Promise<boolean> {
-    const change = attempt.wire.retry?.(attempt.edits, error);
-    if (change) return this.#note(change);
     const missingKeys = keysMissingFrom(this.#store, attempt.marks);
     return this.#carryOut(afterError(this.#state, attempt, { error, isFinal, missingKeys }));
   }
 
   /** Notes that these edits are taken or refused.
    *  @param mayArrive an earlier request with these edits may still be on its way */
-  async #end(edits: readonly Edit[], refusal?: Refusal, ending: Ending = {}, mayArrive = false): Promise<boolean> {
+  async #end(
+    edits: readonly Edit[],
+    refusal?: Refusal,
+    more: Partial<Sending> = {},
+    mayArrive = false,
+  ): Promise<boolean> {
     const store = this.#store;
     const isAsked = mayArrive || refusal?.slug === UNKNOWN.slug;
     this.#remember({ timesIncomplete: 0, doubtSinceMs: undefined, takenSinceMs: undefined });
@@ -302,10 +269,7 @@ export class Sender {
         answered,
         inDoubt: refusal?.slug === UNKNOWN.slug ? answered : inDoubt,
       };
-      return {
-        sending: { ...store.sending, ...change, ...ending.sending },
-        edits: [...listed, ...(ending.refused ?? []), ...behind],
-      };
+      return { sending: { ...store.sending, ...change, ...more }, edits: [...listed, ...behind] };
     });
     return true;
   }

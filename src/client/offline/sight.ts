@@ -5,7 +5,6 @@ import { hasBounds } from "./apply.ts";
 import { dependentsOf, whileListed } from "./dependent-edits.ts";
 import type { Edit, Part, Refusal, Saw } from "./device.ts";
 import { type Pending, partsOf } from "./edit-index.ts";
-import { legacySight } from "./legacy/sight.ts";
 import type { LocalStore } from "./local-store.ts";
 import { rangesIn, rangesLeft, sawEdit } from "./names.ts";
 import { type Item, itemsOf, meets, withPart } from "./values.ts";
@@ -28,15 +27,21 @@ type Sight = Omit<Edit, "n" | "parts">;
 export function sightOf(store: LocalStore, parts: readonly Part[]): Sight {
   const id = store.newId();
   const { place, sending, device } = store;
-  const made = { name: device.newName(), atMs: device.nowMs(), clock: sending.clock, losses: place.losses };
+  const made = {
+    name: device.newName(),
+    atMs: device.nowMs(),
+    clock: sending.clock,
+    losses: place.losses,
+    seen: place.token,
+    counted: Math.min(place.counted, sending.answered),
+  };
   const saw = parts.map((part) => sawOf(store, part, id));
   const hasNames = ({ key }: Part): unknown =>
     (store.synced(key)?.names !== undefined || !store.synced(key)?.type) &&
     store.onTop(key).every(({ edit }) => edit.id);
-  if ((place.home || !place.token) && parts.every(hasNames))
-    return { ...made, id, seen: place.token, counted: Math.min(place.counted, sending.answered), saw };
-  const withoutNames = saw.map(({ names, shown, own, incarnations, ...rest }) => rest);
-  return { ...made, ...legacySight(store, parts, withoutNames as Saw[]) };
+  if ((place.home || !place.token) && parts.every(hasNames)) return { ...made, id, saw };
+  // The local store is of an earlier release, and the edit is converted with it (old-formats/conversion.ts).
+  return { ...made, saw: saw.map(({ names, shown, own, incarnations, ...rest }) => rest) };
 }
 
 /** Returns what a listed edit stores when it is sent again. It has a refusal if it must return to the list. */

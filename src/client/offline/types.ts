@@ -31,7 +31,7 @@ export interface OfflineOptions {
   readonly upgrade?: (parts: Part[], version: number) => readonly Part[];
 }
 
-/** Who wrote a value, and when. Both are undefined if the record came from a node of an earlier release. */
+/** Who wrote a value, and when. Both are undefined for an unsent value, and in a local store of the first release. */
 export interface Authorship {
   /** The author as in histories: `ISSUER:sub` for a user, or the label of an API token. */
   readonly by: string | undefined;

@@ -8,8 +8,7 @@ import { joined } from "./batch.ts";
 import { checkParts } from "./checks.ts";
 import type { Edit, Part, Refusal, Saw } from "./device.ts";
 import type { Journal } from "./edit-index.ts";
-import { collides, type Origins } from "./legacy/collisions.ts";
-import { wasMovedByUpgrade } from "./legacy/stored-refusals.ts";
+import { wasMovedByUpgrade } from "./old-formats/stored-refusals.ts";
 import type { OfflineOptions } from "./types.ts";
 
 /** At another place, a removal would succeed and do nothing, and a value could replace one that its author meant to keep. */
@@ -79,15 +78,10 @@ function sightAfter({ parts, saw, id = 0 }: Edit, { key, ops }: Part): Saw {
 /** The same for a queue. An old edit that builds on a refused one is refused, too: it would land on a record that it was not meant for. */
 export function upgradedQueue(queue: readonly Edit[], options: OfflineOptions, journal: Journal): Edit[] {
   const failed = new Map<string, Refusal>();
-  const origins: Origins = new Map();
-  const confirmed = (key: string): Edit[] => journal.on(key).map(({ edit }) => edit);
   return queue.map((old) => {
     const edit = upgraded(old, options);
     if (edit === old) return missesOlder(edit, queue, options, journal) ? { ...edit, refusal: OLD_TAB } : edit;
-    const refusal =
-      edit.refusal ??
-      old.parts.map(({ key }) => failed.get(key)).find(Boolean) ??
-      (!edit.id && collides(old, edit, origins, confirmed) && MOVED);
+    const refusal = edit.refusal ?? old.parts.map(({ key }) => failed.get(key)).find(Boolean);
     if (!refusal) return edit;
     for (const { key } of old.parts) failed.set(key, refusal);
     return { ...edit, refusal };

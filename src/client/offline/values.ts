@@ -14,7 +14,7 @@ export interface Item {
   readonly path: Path;
   /** For an element, the value is that element. For counts, it is their amount. */
   readonly typed: Typed;
-  /** The value is gone once one of these is named. Empty if the node has sent no names. */
+  /** The value is gone once one of these is named. Empty in a local store that is not converted yet. */
   readonly names: readonly string[];
   /** The JSON of an element. */
   readonly element?: string;

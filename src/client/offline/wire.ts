@@ -1,57 +1,29 @@
-import { COUNT_OPS, onlyRemoves } from "../op.ts";
 import { placeOf } from "../places.ts";
 import { assignedBy, sentMsOf } from "./ages.ts";
-import { ITEMS_MAX, itemOf, type Wire } from "./batch.ts";
-import type { Edit } from "./device.ts";
+import type { Attempt } from "./batch.ts";
+import type { Part } from "./device.ts";
 import { type Pending, partsOf } from "./edit-index.ts";
 import { isInMark } from "./journal.ts";
 import type { LocalStore } from "./local-store.ts";
 import { idIn, sawEdit } from "./names.ts";
 import { meets, ownCounts, withPart } from "./values.ts";
 
-// Batches of edits that name their values. Each part of an edit is one item. An edit is applied once by its id, so edits may be grouped
-// differently when they are sent again.
+// The format of a batch (docs/reference/sync-protocol.md, Offline edits). Each part of an edit is one item.
 
-export function namedWire(store: LocalStore, bucket: string): Wire {
+/** @param isLate the queue has waited long enough for writes that nodes are missing */
+export function bodyOf(store: LocalStore, bucket: string, { edits, retryAgeMs }: Attempt, isLate: boolean): object {
+  const { device, inDoubt } = store.sending;
   return {
-    isNamed: true,
-    needsResponse: false,
-    carriesAge: true,
-    mayRewrite: true,
-    nextBatch: (waiting, { editsMax, charsMax }) => firstBatch(waiting.slice(0, editsMax), charsMax),
-    withoutNote: (edits) => edits,
-    split({ edits, before }, item) {
-      // The edits before the refused one go first, and then that edit goes alone.
-      const editOfItem = edits.flatMap(({ parts }, at) => parts.map(() => at));
-      return { editsMax: Math.max(1, editOfItem[item ?? -1] ?? edits.length >> 1), sent: before };
-    },
-    requestOf(edits, isLate, retryAgeMs) {
-      const { device, inDoubt } = store.sending;
-      const items = edits.flatMap(partsOf).map((part) => ({ ...itemOf(bucket, part), ...editMembersOf(store, part) }));
-      const body = {
-        seen: edits[0]?.seen,
-        edits: { device, marks: store.place.marks ?? {}, inDoubt, retryAgeMs },
-        items,
-      };
-      return { body: { ...body, late: isLate || undefined } };
-    },
+    seen: edits[0]?.seen,
+    edits: { device, marks: store.place.marks ?? {}, inDoubt, retryAgeMs },
+    items: edits.flatMap(partsOf).map((part) => ({ ...itemOf(bucket, part), ...editMembersOf(store, part) })),
+    late: isLate || undefined,
   };
 }
 
-function firstBatch(edits: readonly Edit[], charsMax: number): readonly Edit[] {
-  const counted = new Set<string>();
-  let [items, chars] = [0, 0];
-  const end = edits.findIndex(({ id, parts, saw, seen, files }, at) => {
-    // A removal of earlier counts needs their ranges, which the node gives when it takes them.
-    const needsRanges = parts.some(({ key, ops, ttl }) => counted.has(key) && (ttl || ops.some(onlyRemoves)));
-    for (const { key, ops } of parts) if (ops.some((op) => COUNT_OPS.has(placeOf(op)[0].op))) counted.add(key);
-    items += parts.length;
-    chars += JSON.stringify([parts, saw]).length;
-    // An edit with files goes alone: earlier edits don't wait for its upload, and a refused upload concerns no other edit.
-    const stops = !id || needsRanges || files || edits[0]?.files || seen !== edits[0]?.seen;
-    return at > 0 && (stops || items > ITEMS_MAX || chars > charsMax);
-  });
-  return end < 0 ? edits : edits.slice(0, end);
+function itemOf(bucket: string, { key, ops, ttl, onlyIf }: Part): object {
+  const action = ops[0]?.op === "delete" ? { action: "delete" } : { action: "ops", ops, ttl };
+  return { ...action, bucket, key, ifMatch: onlyIf && "*" };
 }
 
 /** Returns the members `offline` and `edit` of an item. */

@@ -22,9 +22,8 @@ export function idsHeaders(
   { bucket, prefix }: { readonly bucket: string; readonly prefix: string },
 ): Readonly<Record<string, string>> {
   const { state } = local.plane;
-  if (!state) return {};
   return {
-    "starling-ids": String(homeOf(state, bucket)?.first ?? 0),
+    "starling-ids": String((state && homeOf(state, bucket)?.first) ?? 0),
     "starling-rights": String(rangesFingerprint(scopeFor(caller, bucket, prefix).ranges)),
   };
 }

@@ -2,8 +2,8 @@
 
 /** `snapshot`: the records that follow replace all that the reader had of this bucket and prefix. `record`: a record's current value.
  *  `deleted`: a record is gone, with the known details. `token`: the events so far give the reader the records as they were at one
- *  moment, and another stream can resume from there. `edits`, and `mark` for edits without names: which of the reader's own edits were
- *  applied. `lost`: dots of batches that no node has any more. */
+ *  moment, and another stream can resume from there. `edits`: which of the reader's own edits were applied. `mark`: the same
+ *  for edits from before feature level 5. `lost`: the reader has seen writes that no node has any more. */
 export type FeedKind = "snapshot" | "record" | "deleted" | "token" | "edits" | "mark" | "lost";
 
 export interface Form {

@@ -10,7 +10,6 @@ import { HEARTBEAT_MS } from "../event-queue.ts";
 import type { LocalShard } from "../local-shard.ts";
 import { editMarksOf } from "../records/edits/marks.ts";
 import { RecordNames } from "../records/edits/names.ts";
-import { lastDots, MissingBatches, markEvent } from "../records/legacy-offline/events.ts";
 import { vectorOf } from "../records/seen.ts";
 import { isServedBy } from "../router/bucket-home.ts";
 import { type FeedCheckpoint, policyHash, type Scope } from "../tokens/feed-token.ts";
@@ -21,6 +20,7 @@ import { rfc3339 } from "../values/rfc3339.ts";
 import { editsEvent } from "./edit-events.ts";
 import type { Form } from "./feed-forms.ts";
 import { type Following, followScope } from "./followers.ts";
+import { batchMarkEvent } from "./old-formats/batch-marks.ts";
 import { recordEvent } from "./record-event.ts";
 
 // The change feed of one replica: a snapshot, then the current value of each changed record. Readers pull, so a slow reader costs only a
@@ -74,8 +74,6 @@ export class Feed {
   readonly #options: FeedOptions;
   readonly #page: typeof PAGE;
   readonly #changedKeys: ChangedKeys;
-  /** Null unless the reader is a device. */
-  readonly #missingBatches: MissingBatches | null;
   readonly #chunks: AsyncGenerator<FeedChunk, void>;
   readonly #following: Following;
   /** A fingerprint of the policies under which all records were sent; null if unknown. */
@@ -100,7 +98,6 @@ export class Feed {
       (marks && isMarkKey(key) ? key.startsWith(marks) : key.startsWith(scope.prefix) && covers(scope.ranges, key));
     const from = typeof options.from === "string" ? null : options.from;
     this.#changedKeys = local.replica.changes(wants, from?.reached.seen ?? null, from?.reached, Boolean(marks));
-    this.#missingBatches = marks ? new MissingBatches(local, this.#changedKeys, scope.bucket, marks) : null;
     this.#following = followScope(local, scope, {
       onCommit: (event) => {
         // An expiry purge matters only if the clock was wrong: this reader may then have received the record as if it still existed.
@@ -154,8 +151,7 @@ export class Feed {
       // that it believes to be missing a batch.
       const before = this.#writersAhead;
       this.#writersAhead = this.#changes.writersAhead;
-      if (this.#missingBatches && (this.#missingBatches.haveSomeArrived() || this.#writersAhead < before))
-        this.#changes.catchUpFromLog();
+      if (this.#options.scope.marks && this.#writersAhead < before) this.#changes.catchUpFromLog();
       if (!this.#changes.reachesBack()) yield* this.#laterSnapshot();
       else if (this.#isOutdated) yield* this.#resendConflicts();
       else if (this.#hasChanges) yield* this.#sendChanges();
@@ -190,7 +186,7 @@ export class Feed {
 
   /** A device must learn of its lost batches before the first token, because its user may sign out once that token arrives. */
   async *#firstSnapshot(before: FeedPosition | undefined): AsyncGenerator<FeedChunk, void> {
-    if (before && this.#missingBatches) this.#changes.recall(before);
+    if (before && this.#options.scope.marks) this.#changes.recall(before);
     const lost = this.#lostEvent();
     this.#restart(before);
     // The merged stream of a home treats the first chunk of each shard as the beginning of that shard's snapshot.
@@ -209,11 +205,10 @@ export class Feed {
     yield* this.#pages();
   }
 
-  /** Names the batches that perhaps only the device still has. Null if nothing is lost, or if the reader is not a
-   *  device. */
+  /** Null if nothing is lost, or if the reader is not a device. */
   #lostEvent(): string | null {
-    if (!this.#missingBatches || !this.#changes.isLost) return null;
-    return this.#options.form.event("lost", toJson({ lacks: this.#missingBatches.all() }), null);
+    const { scope, form } = this.#options;
+    return scope.marks && this.#changes.isLost ? form.event("lost", "{}", null) : null;
   }
 
   #restart(before: FeedPosition | undefined, isLost: boolean = this.#changes.isLost): void {
@@ -250,15 +245,14 @@ export class Feed {
     const { bucket, marks: prefix } = this.#options.scope;
     if (!prefix) return;
     const { rows } = await this.#local.replica.scan({ bucket, prefix, ...MARKS }, true);
-    if (rows.length > 0)
-      yield { text: rows.map((row) => this.#mark(row, row, this.#changes.seen[row.partition])).join("") };
+    if (rows.length > 0) yield { text: rows.map((row) => this.#mark(row, row)).join("") };
   }
 
-  #mark({ key }: RowKey, { row }: Pick<ReadResult, "row">, seen?: PartitionSeen): string {
+  #mark({ key }: RowKey, { row }: Pick<ReadResult, "row">): string {
     const { scope, form } = this.#options;
     if (key.startsWith(editMarksOf(scope.marks ?? "")))
       return form.event("edits", editsEvent(this.#local, { bucket: scope.bucket, key }, row), null);
-    return row.cells.size === 0 ? "" : form.event("mark", markEvent(this.#local, scope, key, row, seen), null);
+    return row.cells.size === 0 ? "" : form.event("mark", batchMarkEvent(this.#local, scope.bucket, row), null);
   }
 
   /** Returns "" if there is no record. */
@@ -266,25 +260,21 @@ export class Feed {
     const view = this.#local.recordViewOf(key, read);
     if (!view) return "";
     const { scope, form } = this.#options;
-    const recent = scope.marks || form.hasSessions ? recentValues(this.#local, read) : undefined;
     const forDevice = scope.marks
       ? {
           revision: view.revision,
-          lacks: this.#missingBatches?.of(key),
-          recent: recent && lastDots(this.#local, recent),
-          missing: this.#missingBatches?.missingFrom(key),
           names: new RecordNames(this.#local, key),
           phases: viewsOfPhases(this.#local.writtenViewOf, key, read, read.phases?.slice(0, LATER_PHASES_MAX + 1)),
         }
       : {};
-    const session = recent && !scope.marks ? this.#local.tokens.firstSession(recent) : null;
+    const recent = form.hasSessions && !scope.marks ? recentValues(this.#local, read) : undefined;
+    const session = recent ? this.#local.tokens.firstSession(recent) : null;
     return form.event("record", recordEvent(key, view, forDevice), null, view.changeId, session);
   }
 
   async #deletedEvent({ bucket, key }: RowKey, read: ReadResult): Promise<string> {
-    const lacks = this.#missingBatches?.of({ bucket, key });
     const { id, ...more } = await whyGone(this.#local, { bucket, key }, read);
-    return this.#options.form.event("deleted", toJson({ bucket, key, ...more, lacks }), null, id);
+    return this.#options.form.event("deleted", toJson({ bucket, key, ...more }), null, id);
   }
 
   get #policiesNow(): number {

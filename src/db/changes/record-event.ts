@@ -20,9 +20,6 @@ import { namesView } from "./edit-events.ts";
 /** The members of a record event that only devices receive. */
 export interface DeviceFields {
   readonly revision?: string | undefined;
-  readonly lacks?: View | undefined;
-  readonly recent?: View | undefined;
-  readonly missing?: View | undefined;
   readonly names?: RecordNames | undefined;
   /** If the record's values expire at different times. */
   readonly phases?: readonly PhaseView[];

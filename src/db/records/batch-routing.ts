@@ -30,7 +30,6 @@ import { weighBatch } from "./batch-weight.ts";
 import { BATCH_CODEC, type PartResult } from "./codecs.ts";
 import { mustBeTogether } from "./colocation.ts";
 import { checkEditBatch, isEditBatch, runEditBatch } from "./edits/batch.ts";
-import { runBatchWithoutNames } from "./legacy-offline/batch.ts";
 import { joinSpreads } from "./receipts.ts";
 import { checkSeenBatch, runSeenBatch, seenTermsOf } from "./seen-batch.ts";
 
@@ -45,7 +44,7 @@ export const BATCH_PART: ShardOp<BatchPart, PartResult> = {
   isRead: false,
   codec: BATCH_CODEC,
   async run(local, context, part) {
-    const { results, seen, waits, after, isLate, refusal } = await runCharged(local, context, part);
+    const { results, seen, waits, isLate, refusal } = await runCharged(local, context, part);
     // Writes that every holder has need no waiting. The partitions of the other writes are numbered as in tokens.
     const unsettled = (all: readonly PartitionSeen[]): PartitionSeen[] =>
       renumbered(local.replica.notEverywhere(all), local.shard.number * SHARD_PARTITIONS);
@@ -58,7 +57,6 @@ export const BATCH_PART: ShardOp<BatchPart, PartResult> = {
         wrote: unsettled(wrote),
         spread: durabilityStatusOf(local, wrote),
       })),
-      after,
       isLate,
       refusal,
     };
@@ -66,7 +64,7 @@ export const BATCH_PART: ShardOp<BatchPart, PartResult> = {
   refusalIn: ({ refusal }) => refusal,
 };
 
-/** This operation has its own name, because a holder of an earlier release would ignore that a part is atomic. */
+/** The name is part of the protocol between nodes. */
 export const ATOMIC_BATCH: ShardOp<BatchPart, PartResult> = { ...BATCH_PART, name: "atomic-batch" };
 
 /** A part from another node takes this node's memory, like a request from a client. */
@@ -84,14 +82,12 @@ async function runCharged(local: LocalShard, context: Context, part: BatchPart):
 function runPart(local: LocalShard, context: Context, part: BatchPart): Promise<BatchOutcome> {
   if (isEditBatch(part)) return runEditBatch(local, context, part);
   const terms = seenTermsOf(part);
-  if (terms && (terms.mark || part.items.some((item) => "offline" in item)))
-    return runBatchWithoutNames(local, context, part, terms);
   return terms ? runSeenBatch(local, context, part, terms) : runBatch(local, context, part);
 }
 
 /** A batch whose keys are all in this replica. */
 export async function batchAt(local: LocalShard, context: Context, batch: Batch): Promise<BatchResult> {
-  const { results, before, seen, waits, after, isLate } = await runPart(local, context, {
+  const { results, before, seen, waits, isLate } = await runPart(local, context, {
     ...batch,
     valueBytes: BATCH_VALUE_BYTES,
   });
@@ -100,7 +96,6 @@ export async function batchAt(local: LocalShard, context: Context, batch: Batch)
   return {
     results,
     unmet,
-    after,
     isLate,
     session: sessionAfter(local, before, seen),
     dependsOnSession: before.length > 0,
@@ -142,12 +137,10 @@ export async function routeBatch(router: Router, context: Context, batch: Batch)
     context.writeLevel === "node"
       ? sessionAfter(everywhere, priorSession, seen)
       : await router.sessions.after(priorSession, seen);
-  const { after, isLate } = responses[0] ?? {};
   return {
     results: resultsOf(done),
     unmet: unmetIn(everywhere, responses),
-    after,
-    isLate,
+    isLate: responses[0]?.isLate,
     session,
     dependsOnSession: priorSession.length > 0,
   };

@@ -70,9 +70,7 @@ export type BatchItem =
 export interface SeenTerms {
   /** A change feed token; "" if the writer has not received anything yet. */
   readonly seen?: string | undefined;
-  /** The device, the name of this batch, and `after` from the result of the device's previous batch. */
-  readonly mark?: { readonly device: string; readonly value: string; readonly after?: string | undefined } | undefined;
-  /** Replaces `mark` if the items name their values (edits/batch.ts). */
+  /** Present if the items are a device's edits (edits/batch.ts). */
   readonly edits?: EditsOfDevice | undefined;
   /** The replica accepts the items even if it is missing some of what the writer saw. */
   readonly late?: boolean | undefined;
@@ -103,8 +101,6 @@ export interface BatchResult extends SessionState {
   readonly results: readonly View[];
   /** The 504 for writes that were committed, but did not reach their consistency level. The results are still correct. */
   readonly unmet: ProblemError | undefined;
-  /** For the mark of the device's next batch. */
-  readonly after?: string | undefined;
   /** True if some values that the writer saw remain as siblings of its new values. */
   readonly isLate?: boolean | undefined;
 }
@@ -112,7 +108,7 @@ export interface BatchResult extends SessionState {
 type ItemResult = { readonly [name: string]: View | undefined };
 
 /** The outcome of one replica's items. */
-export interface BatchOutcome extends Pick<BatchResult, "results" | "after" | "isLate"> {
+export interface BatchOutcome extends Pick<BatchResult, "results" | "isLate"> {
   /** What the session had seen before the batch, and what the batch has seen. */
   readonly before: readonly PartitionSeen[];
   readonly seen: readonly PartitionSeen[];

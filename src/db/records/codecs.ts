@@ -162,8 +162,8 @@ export function readCodec(viewsOf: (shard: Shard) => ViewOf): Codec<RowKey, Read
 // ---- batches
 
 /** One shard's result for its part of a batch. Partitions are numbered as in tokens. */
-export interface PartResult extends Pick<BatchResult, "results" | "after" | "isLate"> {
-  /** See `BatchOutcome`. Holders of earlier releases don't send it. */
+export interface PartResult extends Pick<BatchResult, "results" | "isLate"> {
+  /** See `BatchOutcome`. */
   readonly refusal?: string | undefined;
   readonly seen: readonly PartitionSeen[];
   readonly waits: readonly {
@@ -204,12 +204,8 @@ const assigned = z.object({ path, ageMs: z.int(), maxAgeMs: z.int().optional(), 
 const offline = z
   .object({
     revision: text.nullish(),
-    sawMore: z.boolean().optional(),
-    removesAll: z.boolean().optional(),
     expires: text.nullish(),
     sentMs: z.number().nullish(),
-    unmodifiedSinceMs: z.number().optional(),
-    newCounters: z.array(path).optional(),
     assigned: z.array(assigned).optional(),
   } satisfies Record<keyof OfflineTerms, z.ZodType>)
   .optional();
@@ -239,7 +235,6 @@ const item = z.discriminatedUnion("action", [
   z.object({ action: z.literal("delete"), ...itemOptions, offline, edit: editSchema.optional() }),
   z.object({ action: z.literal("get"), ...rowKey }),
 ]);
-const mark = z.object({ device: text, value: text, after: text.optional() });
 const partJson = z.object({
   items: z.array(item),
   numbers: z.array(z.int()),
@@ -248,7 +243,6 @@ const partJson = z.object({
   terms: z
     .object({
       seen: text.optional(),
-      mark: mark.optional(),
       edits: editsSchema.optional(),
       late: z.boolean().optional(),
     })
@@ -266,7 +260,6 @@ const partResultJson = z.object({
   results: z.array(text.transform((json) => new RawJson(json))),
   seen,
   waits: z.array(wait),
-  after: text.optional(),
   isLate: z.boolean().optional(),
   refusal: text.optional(),
 });

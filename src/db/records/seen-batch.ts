@@ -25,15 +25,13 @@ import { contextOfOwn, meetClaim, ownDots, type Seen, seenExactly, withoutUndone
 // values (docs/reference/sync-protocol.md, Writing with a feed token).
 
 /** The terms of a batch from a writer that follows the change feed; null for any other batch. */
-export function seenTermsOf({ items, terms = {} }: Batch): SeenTerms | null {
-  const hasTerms = Object.values(terms).some((value) => value !== undefined);
-  return hasTerms || items.some((item) => "offline" in item) ? terms : null;
+export function seenTermsOf({ terms = {} }: Batch): SeenTerms | null {
+  return Object.values(terms).some((value) => value !== undefined) ? terms : null;
 }
 
 /** Throws InputError unless the batch is atomic, writes to one bucket, and has one write per key. */
 export function checkSeenBatch({ isAtomic, items }: Batch, { seen }: SeenTerms): void {
-  const refusal = (rule: string): InputError =>
-    new InputError("bad-item", `a batch with seen, mark, late or offline ${rule}`);
+  const refusal = (rule: string): InputError => new InputError("bad-item", `a batch with seen or late ${rule}`);
   if (seen === undefined) throw refusal('names a token of changes in seen, or "" if its writer saw nothing');
   if (!isAtomic) throw refusal("needs ?atomic");
   if (new Set(items.map(({ bucket }) => bucket)).size !== 1) throw refusal("writes to one bucket");

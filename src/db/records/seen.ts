@@ -27,26 +27,16 @@ export interface SeenClaim {
   readonly token: string;
   /** The writer has waited long enough: the node accepts the write with the data that it has. */
   readonly isLate: boolean;
-  /** Earlier writes of the same writer, which must be here first. */
-  readonly after?: readonly PartitionSeen[];
 }
 
 /** What the writer of an offline edit knew of its record. */
 export interface OfflineTerms {
-  /** The revision that the writer received: empty if the record came without one, null if there was no record. */
+  /** For an edit with too many values to name: the revision that the writer received; null if there was no record. */
   readonly revision?: string | null | undefined;
-  /** The writer saw more than its token and its context name. */
-  readonly sawMore?: boolean | undefined;
-  /** The item's removals must leave no value, not even one that the writer hasn't seen. */
-  readonly removesAll?: boolean | undefined;
   /** The expiry time of the record as the writer received it. Null if it doesn't expire, or if there was no record. */
   readonly expires?: string | null | undefined;
   /** When the request was sent, by the clock of the node that it went to (wall ms). */
   readonly sentMs?: number | null | undefined;
-  /** The item must not remove or replace a value from after this time (wall ms). */
-  readonly unmodifiedSinceMs?: number | undefined;
-  /** The paths at which the item counts or resets, and where the writer saw no counter, or has recreated a bounded counter. */
-  readonly newCounters?: readonly (readonly string[])[] | undefined;
   readonly assigned?: readonly AssignedRegister[] | undefined;
 }
 
@@ -64,7 +54,8 @@ interface AssignedRegister {
 export interface Target extends RowKey {
   /** Names the writer's own values that the token doesn't cover yet. */
   readonly context?: string | undefined;
-  readonly offline?: OfflineTerms | undefined;
+  /** The writer has the record, so it has received it, whatever its rules were then. */
+  readonly wasReceived?: boolean | undefined;
 }
 
 /** Why a node can't determine all that a writer saw of a record. `not-here`: another node may be able to. `lost`: no node can. */
@@ -81,8 +72,6 @@ export interface ResolvedClaim {
   /** One for each target. */
   readonly seen: readonly Seen[];
   readonly doubts: readonly (Doubt | null)[];
-  /** The dots of each target's context that no change feed had sent to the writer, not even the feed of an earlier node. */
-  readonly untold: readonly (readonly Dot[])[];
   /** True if the node can't replace all that the writer saw. */
   readonly isLate: boolean;
   /** False if the token shows that the bucket has not moved since it was made. */
@@ -94,31 +83,26 @@ export interface ResolvedClaim {
 export async function meetClaim(
   local: LocalShard,
   caller: Principal,
-  { token, isLate, after = [] }: SeenClaim,
+  { token, isLate }: SeenClaim,
   targets: readonly Target[],
   refusal: (at: number, error: InputError) => Error = (_, error) => error,
 ): Promise<ResolvedClaim> {
   const coverage = token === "" ? null : openCoverage(local.tokens, token);
   const received: Received = coverage ? await receivedBy(local, coverage, isLate) : { seen: [], doubt: null };
   const vectors = new Map(received.seen.map(({ partition, vector }) => [partition, vector]));
-  const ahead = new Map(received.ahead?.map(({ partition, vector }) => [partition, vector]));
+  const ahead = new Set(received.ahead?.map(({ partition }) => partition));
   const hasLeft = hasLeftSince(local, targets[0]?.bucket, received.endsMs ?? 0);
-  const needed = [...after];
+  const needed: PartitionSeen[] = [];
   let isNarrowed = false;
   const perTarget = targets.map((target, at) => {
     try {
       const partition = partitionOfKey(local, target);
-      const { revision, sawMore } = target.offline ?? {};
-      // A writer that has the record has received it, whatever its rules were then.
-      const wasReceived = coverage !== null && (hasReceived(caller, coverage, target) || typeof revision === "string");
+      const wasReceived = coverage !== null && (hasReceived(caller, coverage, target) || target.wasReceived);
       isNarrowed ||= coverage !== null && !wasReceived;
       const targetSeen = withContext(local, target, (wasReceived && vectors.get(partition)) || new VersionVector());
       needed.push({ partition, vector: targetSeen.vector });
-      const hasOwn = target.context !== undefined;
-      const needsToken = revision !== null || (hasOwn && (hasLeft || !local.tokens.isOfThisHome(target.context)));
-      const ofToken = received.doubt ?? (!wasReceived || hasLeft || ahead.has(partition) ? "everywhere" : null);
-      const doubt = (needsToken ? ofToken : null) ?? (sawMore ? "everywhere" : null);
-      return { one: targetSeen, partition, doubt, sawNothing: !needsToken && !hasOwn && !sawMore };
+      const doubt = received.doubt ?? (!wasReceived || hasLeft || ahead.has(partition) ? "everywhere" : null);
+      return { one: targetSeen, partition, doubt };
     } catch (error) {
       throw error instanceof InputError ? refusal(at, error) : error;
     }
@@ -130,16 +114,13 @@ export async function meetClaim(
   if (isBehind && !isLate) throw notHere();
   const missingAhead = ahead.size > 0 ? await local.replica.waitFor(received.ahead ?? [], 0) : [];
   const missingPartitions = new Set([...missing, ...missingAhead].map(({ partition }) => partition));
-  const doubts = perTarget.map(({ partition, doubt, sawNothing }): Doubt | null => {
-    if (doubt === "here" || (missingPartitions.has(partition) && !sawNothing)) return "not-here";
+  const doubts = perTarget.map(({ partition, doubt }): Doubt | null => {
+    if (doubt === "here" || missingPartitions.has(partition)) return "not-here";
     return doubt && "lost";
   });
   return {
     seen: perTarget.map(({ one: targetSeen }) => targetSeen),
     doubts,
-    untold: perTarget.map(({ one: targetSeen, partition }) =>
-      targetSeen.dots.filter((dot) => !targetSeen.vector.covers(dot) && !ahead.get(partition)?.covers(dot)),
-    ),
     isLate: isBehind || isNarrowed || received.doubt !== null,
     mayHaveMoved: !coverage || hasLeft || received.doubt !== null,
   };

@@ -4,7 +4,8 @@ import { loadAjv } from "../../../src/db/schemas/ajv.ts";
 import type { LiveEvent, QueriesApi } from "../../../src/db/sql/api.ts";
 import { InputError } from "../../../src/kernel/assert.ts";
 import { clientAt } from "../../cluster/placement/records-kit.ts";
-import { assign, feedOf, field, increment, stayAtLevelFour } from "../../db/exact/kit.ts";
+import { batchMark } from "../../db/batch-marks.ts";
+import { assign, feedOf, field, increment } from "../../db/exact/kit.ts";
 import { SimCluster } from "../../sim/cluster.ts";
 import { ROOT, readTree } from "../../tidy/tree.ts";
 import { exchange, type Json, makeNode, type Node } from "./harness.ts";
@@ -81,6 +82,7 @@ describe("the change feed", () => {
       const reader = await follow("bucket=b");
       await send("DELETE /v1/kv/b/gone");
       await send("POST /v1/batch?atomic", { seen: "", ...batch });
+      await c.replica("eu").write(batchMark(c.config("eu"), "b", "phone", "first"));
       await follow(reader);
       const device = await follow("bucket=b&device=phone");
       c.crash("eu");
@@ -94,14 +96,12 @@ describe("the change feed", () => {
 
   test("the document has each kind of event that the source sends, and real events of each kind fit it", async () => {
     const items = [{ ...edit, edit: { id: 1_001, n: 1, names: [[]] } }];
-    const now = await streamsOf({ edits: { device: "phone", marks: {} }, items });
-    const finalize = stayAtLevelFour();
-    const before = await streamsOf({ mark: { device: "phone", value: "first" }, items: [edit] }).finally(finalize);
+    const { lines, events } = await streamsOf({ edits: { device: "phone", marks: {} }, items });
     const source = readTree(join(ROOT, "src/db/changes")).map(({ text }) => text);
     const kinds = distinct([...source.join().matchAll(/\.event\(\s*"(\w+)"/g)].map(([, kind = ""]) => kind));
     for (const [type, member, sent] of [
-      ["application/x-ndjson", "kind", [...now.lines, ...before.lines]],
-      ["text/event-stream", "event", [...now.events, ...before.events]],
+      ["application/x-ndjson", "kind", lines],
+      ["text/event-stream", "event", events],
     ] as const) {
       expect(formsOf(streamOf(type))).toEqual(kinds);
       expect(distinct(sent.map((event) => event[member]))).toEqual(kinds);

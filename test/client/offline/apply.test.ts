@@ -3,7 +3,7 @@ import { expect, test } from "vitest";
 import { applied } from "../../../src/client/offline/apply.ts";
 import type { Op } from "../../../src/client/op.ts";
 import { plain, type Typed } from "../../../src/client/typed-values.ts";
-import { served } from "../served.ts";
+import { asOnlyOwner, served } from "../served.ts";
 
 const small = fc.integer({ min: 0, max: 3 });
 const named = (...names: string[]) => fc.constantFrom(...names);
@@ -41,6 +41,7 @@ function sorted(value: unknown): unknown {
 
 test("a device shows after random operations what a node does, and refuses the same", async () => {
   const { node } = await served();
+  asOnlyOwner(node);
   let key = 0;
   const property = fc.property(
     fc.oneof(...[ofMap, ofMap, ...Object.values(OF_TYPE)].map(requestsOf)),

@@ -106,10 +106,13 @@ test("many changes are folded into blocks, and read again as they were", async (
     { kind: "record", data: { key: `count/${n % 700}`, type: "counter", value: 1 + Math.floor(n / 700) } },
     ...(n % 50 === 49 ? [{ kind: "token", token: `t${n}` }] : []),
   ]).flat();
-  const text = [...lines, { kind: "deleted", data: { key: "count/0" } }, { kind: "token", token: "last" }]
-    .map((line) => `${JSON.stringify(line)}\n`)
-    .join("");
-  kit.fate = () => (kit.asked.length > 1 ? "down" : new Response(text, { headers: { "starling-node": "eu" } }));
+  const last = [
+    { kind: "deleted", data: { key: "count/0" } },
+    { kind: "token", token: "last" },
+  ];
+  const text = [{ kind: "snapshot", data: {} }, ...lines, ...last].map((line) => `${JSON.stringify(line)}\n`).join("");
+  const headers = { "starling-node": "eu", "starling-ids": "0" };
+  kit.fate = () => (kit.asked.length > 1 ? "down" : new Response(text, { headers }));
   const copy = await kit.open();
   await kit.until(copy, () => kit.asked.length > 1);
   expect(kit.device.copy.size).toBeLessThan(10);
@@ -150,8 +153,8 @@ test("a tab that missed news reads the disk again", async () => {
 test("a token of another cluster costs a new snapshot and a sibling, and no edit", async () => {
   const kit = await deviceKit();
   await kit.shop.at("note/a").set("there");
-  const place = { token: "AQEBAQEBAQEBAQEB", serial: 1, counted: 0 };
-  kit.device.copy.set("state", { place, records: [{ key: "note/gone", type: "register", value: 1 }] });
+  const place = { token: "AQEBAQEBAQEBAQEB", serial: 1, counted: 0, home: "0" };
+  kit.device.copy.set("state", { place, records: [{ key: "note/gone", type: "register", value: 1, names: "7" }] });
   kit.fate = () => "down";
   const copy = await kit.open();
   await copy.at("note/a").set("here");

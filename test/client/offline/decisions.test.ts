@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 import { StarlingError } from "../../../src/client/errors.ts";
-import type { Attempt, Wire } from "../../../src/client/offline/batch.ts";
+import type { Attempt } from "../../../src/client/offline/batch.ts";
 import {
   afterError,
   afterNoResponse,
@@ -14,16 +14,11 @@ import {
   whenEmpty,
 } from "../../../src/client/offline/decisions.ts";
 import type { Edit, Sending } from "../../../src/client/offline/device.ts";
-import { LegacyWire } from "../../../src/client/offline/legacy/wire.ts";
-import type { LocalStore } from "../../../src/client/offline/local-store.ts";
-import { namedWire } from "../../../src/client/offline/wire.ts";
 
 // The sender's decisions, as tables. The device is connected to eu, and its queue has the edits 1 to 4.
 
 const NOW_MS = 1_000_000_000;
 const [ALMOST_30_S_AGO, OVER_30_S_AGO, DAY_MS] = [NOW_MS - 29_999, NOW_MS - 30_000, 86_400_000];
-const NAMED = namedWire({} as LocalStore, "shop");
-const LEGACY = new LegacyWire({ place: {} } as LocalStore, "shop", () => false);
 
 function edit(n: number, value: unknown = n): Edit {
   const parts = [{ key: `note/${n}`, ops: [{ op: "assign", value }] }];
@@ -43,7 +38,6 @@ interface Given extends Partial<Memory>, Partial<Pick<Sending, "sent" | "taken" 
   readonly counted?: number;
   readonly needsAnswer?: boolean;
   readonly edits?: readonly Edit[];
-  readonly wire?: Wire;
   readonly retryAgeMs?: number;
   readonly isOutdated?: boolean;
   /** The records of the confirmed edits that eu is missing. */
@@ -61,9 +55,9 @@ function stateOf({ sent, taken, answered = 0, counted = 0, needsAnswer, ...memor
   };
 }
 
-function attemptOf({ edits = [edit(1)], wire = NAMED, sent, retryAgeMs, isOutdated = false }: Given): Attempt {
+function attemptOf({ edits = [edit(1)], sent, retryAgeMs, isOutdated = false }: Given): Attempt {
   const others = sent?.nodes.filter((node) => node !== "eu") ?? [];
-  return { node: "eu", edits, wire, before: sent, others, marks: {}, retryAgeMs, isOutdated };
+  return { node: "eu", edits, before: sent, others, marks: {}, retryAgeMs, isOutdated };
 }
 
 const error = (status: number, slug: string, members = {}): StarlingError =>
@@ -109,15 +103,10 @@ test.each<[string, Given, object]>([
   ["new edits go together", {}, sends(FOUR)],
   ["a limit cuts the batch", { editsMax: 2 }, sends(FOUR.slice(0, 2))],
   ["a retry may be smaller", { sent: sentTo("us"), editsMax: 2 }, sends(FOUR.slice(0, 2))],
-  ["a retry without names may not", { sent: sentTo("us"), editsMax: 2, wire: LEGACY }, sends(FOUR)],
   ["the feed has confirmed the batch", { sent: sentTo("eu"), counted: 4 }, { action: "confirmed" }],
   ["but not its write level", { sent: sentTo("eu"), counted: 4, needsAnswer: true }, sends(FOUR)],
-  ["or not its contexts", { sent: sentTo("eu"), counted: 4, wire: LEGACY }, sends(FOUR)],
-  ["which no node has after a day", { sent: longAgoTo("eu"), counted: 4, wire: LEGACY }, { action: "confirmed" }],
+  ["unless a day is over", { sent: longAgoTo("eu"), counted: 4, needsAnswer: true }, { action: "confirmed" }],
   ["an old retry says its age", { sent: longAgoTo("us") }, sends(FOUR, DAY_MS)],
-  ["or else goes to its first node", { sent: longAgoTo("eu", "us"), refusesAge: true }, ASKS_US],
-  ["as it does without names", { sent: longAgoTo("us"), wire: LEGACY }, ASKS_US],
-  ["for 30 s", { sent: longAgoTo("us"), wire: LEGACY, doubtSinceMs: OVER_30_S_AGO }, { action: "give-up" }],
   [
     "an old form that only this node got is rewritten",
     outdated("eu"),
@@ -130,15 +119,14 @@ test.each<[string, Given, object]>([
   ],
   ["another node that got it is asked first", outdated("eu", "us"), ASKS_US],
   ["and after 30 s, the old form is repeated", { ...outdated("us"), doubtSinceMs: OVER_30_S_AGO }, sends(FOUR)],
-  ["as it always is without names", { ...outdated("eu"), wire: LEGACY }, sends(FOUR)],
   ["a file goes before its edit", { edits: WITH_FILE }, { action: "upload" }],
   ["once", { edits: WITH_FILE, uploaded: "euedit-1" }, sends(WITH_FILE)],
   ["for each node", { edits: WITH_FILE, uploaded: "usedit-1" }, { action: "upload" }],
   ["a retry needs no upload", { edits: WITH_FILE, sent: sentTo("us") }, sends(WITH_FILE)],
   ["unless parts are missing", { edits: WITH_FILE, sent: sentTo("us"), timesIncomplete: 1 }, { action: "upload" }],
 ])("before a request: %s", (_, given, decision) => {
-  const { edits = FOUR, wire = NAMED, isOutdated = false } = given;
-  expect(beforeRequest(stateOf(given), "eu", { edits, wire, isOutdated })).toMatchObject(decision);
+  const { edits = FOUR, isOutdated = false } = given;
+  expect(beforeRequest(stateOf(given), "eu", { edits, isOutdated })).toMatchObject(decision);
 });
 
 test.each<[string, Given, object, Partial<Memory>]>([
@@ -201,16 +189,10 @@ test.each<[string, Given, StarlingError, object]>([
     error(504, "outcome-unknown", { unheard: ["us"] }),
     ASKS_US,
   ],
-  [
-    "the node doesn't know retryAgeMs",
-    { sent: longAgoTo("us"), retryAgeMs: DAY_MS },
-    error(400, "bad-item", { because: "unknown-retry-age" }),
-    { action: "continue", note: { sent: longAgoTo("us") }, memory: { refusesAge: true } },
-  ],
   ["a refused edit is listed", {}, INVALID, REFUSES],
   ["also for a quota", {}, error(507, "quota-exceeded"), { action: "refuse" }],
   ["also after an attempt at the same node", { sent: sentTo("eu") }, INVALID, REFUSES],
-  ["but not in an old form", { ...outdated("eu"), wire: LEGACY }, INVALID, { action: "continue", note: NOT_SENT }],
+  ["but not in an old form", outdated("eu"), INVALID, { action: "continue", note: NOT_SENT }],
   ["or if the feed has confirmed it", { sent: sentTo("us"), counted: 1 }, INVALID, { action: "confirmed" }],
   ["or if another node may have it", { sent: sentTo("us") }, INVALID, ASKS_US],
   ["which gets 30 s", { sent: sentTo("us"), doubtSinceMs: OVER_30_S_AGO }, INVALID, { action: "give-up" }],
@@ -233,13 +215,6 @@ test.each<[string, Given, StarlingError, object]>([
     error(413, "proxy"),
     { memory: { charsMax: HALF_OF_LARGE } },
   ],
-  [
-    "a batch without names is halved",
-    { edits: FOUR, wire: LEGACY, sent: sentTo("eu") },
-    INVALID,
-    { action: "continue", note: NOT_SENT, memory: { editsMax: 2 } },
-  ],
-  ["unless another node may have it", { edits: FOUR, wire: LEGACY, sent: sentTo("us") }, INVALID, ASKS_US],
   [
     "missing parts are uploaded again",
     { edits: WITH_FILE, timesIncomplete: 2 },

@@ -1,16 +1,13 @@
 import { expect, test } from "vitest";
 import type { openOn } from "../../../src/client/offline/offline.ts";
 import { PROVENANCE_CHARS_MAX } from "../../../src/db/records/edits/names.ts";
-import { levelWith } from "../../../src/kernel/features.ts";
 import { earlierClient, whyNotBuildable } from "../../e2e/earlier-release.ts";
-import { type Kit, kitAtLevel } from "./kit.ts";
+import { deviceKit, type Kit } from "./kit.ts";
 
 // Under `json-merge`, the names of a value tell a device which writes led to that value. The device sends them back with its edit.
 
-const LEVEL = levelWith("provenanceNames");
-
-async function withPolicy(show: string, level = LEVEL): Promise<Kit> {
-  const kit = await kitAtLevel(level);
+async function withPolicy(show: string): Promise<Kit> {
+  const kit = await deviceKit();
   kit.node.policies.agreed = () => kit.node.plane.state;
   expect(await kit.node.json("PUT", "/v1/policies/shop", { show })).toMatchObject({ bucket: "shop" });
   return kit;
@@ -59,11 +56,8 @@ test("provenance that a client has changed is ignored, and the latest value wins
   expect(provenanceSent(kit)).toHaveLength(1);
 });
 
-test.each([
-  ["below its feature level, where a node may refuse it", "json-merge", LEVEL - 1],
-  ["under another policy", "lww", LEVEL],
-])("there is no provenance %s", async (_, policy, level) => {
-  const kit = await withPolicy(policy, level);
+test("there is no provenance under another policy", async () => {
+  const kit = await withPolicy("lww");
   await mergedWithoutToken(kit);
   expect([kit.batches().length, provenanceSent(kit)]).toEqual([1, []]);
 });

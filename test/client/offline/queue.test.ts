@@ -1,6 +1,7 @@
 import { expect, test } from "vitest";
 import type { AttachmentEdit } from "../../../src/client/types.ts";
-import { type Copy, deviceKit, kitAtLevel, problem, type Request } from "./kit.ts";
+import { asOnlyOwner } from "../served.ts";
+import { type Copy, deviceKit, type Kit, problem, type Request } from "./kit.ts";
 
 // How edits get from the queue to a node: once, in order, and never dropped.
 
@@ -8,24 +9,25 @@ const DAY_MS = 86_400_000;
 const BOTH = { nodes: ["http://eu", "http://us"] };
 const count = (copy: Copy, by = 1): Promise<void> => copy.at("count/a").edit((it) => it.increment(by));
 
-/** eu is down, and us is of a release that can't decide about old batches. */
-function withReleasedNode({ node, body }: Request): Response | "down" | undefined {
+/** eu is down, and us can't decide about old batches, because it has had no contact with eu. */
+function withLoneNode({ node, body }: Request): Response | "down" | undefined {
   if (node === "eu") return "down";
-  const refusal = { type: "bad-item", detail: 'edits: Unrecognized key: "retryAgeMs"' };
-  return JSON.stringify(body ?? {}).includes("retryAgeMs") ? Response.json(refusal, { status: 400 }) : undefined;
+  const refusal = { type: "outcome-unknown", detail: "eu may have applied it", unheard: ["eu"] };
+  return JSON.stringify(body ?? {}).includes("retryAgeMs") ? Response.json(refusal, { status: 504 }) : undefined;
 }
 
 /** A feed that is live, and tells nothing. @param ends gets a function that ends it */
-function silentFeed(ends: (() => void)[] = []): Response {
+function silentFeed({ time: { nowMs } }: Kit, ends: (() => void)[] = []): Response {
   const start = (out: ReadableStreamDefaultController): void => {
     out.enqueue(new TextEncoder().encode('{"kind":"token","token":"t"}\n'));
     ends.push(() => out.close());
   };
-  return new Response(new ReadableStream({ start }), { headers: { "starling-node": "eu" } });
+  const headers = { "starling-node": "eu", "starling-ids": "0", "starling-clock": `${nowMs}` };
+  return new Response(new ReadableStream({ start }), { headers });
 }
 
-test.each([4, 5])("an edit whose answer was lost counts once, and later edits replace it (level %i)", async (level) => {
-  const kit = await kitAtLevel(level);
+test("an edit whose answer was lost counts once, and later edits replace it", async () => {
+  const kit = await deviceKit();
   const first = await kit.opened();
   // The device hears nothing more, so all its edits have seen the same.
   await kit.goOffline(first);
@@ -43,7 +45,7 @@ test.each([4, 5])("an edit whose answer was lost counts once, and later edits re
 
 test("a refused edit keeps its content and reason, and holds up no other; it can be sent again", async () => {
   const kit = await deviceKit();
-  // Without a name: else new stock would wait for the other owner, which is nowhere.
+  asOnlyOwner(kit.node);
   const stock = (op: object) => kit.node.json("POST", "/v1/ops/shop/count/box", { ops: [op] });
   await stock({ op: "bound", value: 1, min: 0 });
   const copy = await kit.opened();
@@ -87,6 +89,7 @@ test.each([
 
 test.each(["take", "decrement"] as const)("an edit that gives back a refused %s is refused with it", async (verb) => {
   const kit = await deviceKit();
+  asOnlyOwner(kit.node);
   const stock = (op: object) => kit.node.json("POST", "/v1/ops/shop/count/box", { ops: [op] });
   await stock({ op: "bound", value: 1, min: 0 });
   const copy = await kit.opened();
@@ -191,7 +194,7 @@ test("a confirmed edit that the feed is late to tell counts once", async () => {
   const copy = await kit.opened();
   await kit.goOffline(copy);
   await copy.edit((at) => [at("count/a").increment(), at("note/a").set(1)]);
-  kit.fate = ({ body }) => (body ? undefined : silentFeed());
+  kit.fate = ({ body }) => (body ? undefined : silentFeed(kit));
   await kit.until(copy, () => {
     if (copy.unsent.length === 0) kit.time.advance(5_000);
     return kit.batches().length > 1 && copy.unsent.length === 0;
@@ -199,7 +202,7 @@ test("a confirmed edit that the feed is late to tell counts once", async () => {
   expect([await kit.shop.at("count/a").get(), (await kit.shop.at("note/a").read()).siblings]).toEqual([1, [1]]);
 });
 
-test("a copy of an earlier release, whose last batch was taken and not told, opens and sends", async () => {
+test("an old local store lists a batch that has a response but no mark, and sends later edits", async () => {
   const kit = await deviceKit();
   const edit = {
     name: "old",
@@ -214,13 +217,13 @@ test("a copy of an earlier release, whose last batch was taken and not told, ope
     ["copy", "state", { place: { token: "", serial: 1, counted: 0 }, sending }],
   ]);
   const copy = await kit.opened();
-  expect([copy.at("note/a").now, copy.unsent]).toEqual([1, []]);
+  expect([copy.refused, copy.unsent]).toMatchObject([[{ slug: "outcome-unknown", ops: [{ value: 1 }] }], []]);
   await count(copy);
   await kit.settled(copy);
   expect(await kit.shop.at("count/a").get()).toBe(1);
 });
 
-test("with released nodes, an old edit waits for the node that may have it, and is then listed", async () => {
+test("an old edit waits for the node that may have it, and is then listed", async () => {
   const kit = await deviceKit(BOTH);
   await kit.shop.at("count/a").edit((it) => it.increment(100));
   const copy = await kit.opened();
@@ -233,7 +236,7 @@ test("with released nodes, an old edit waits for the node that may have it, and 
   await kit.until(copy, () => copy.status === "offline");
   await count(copy, 10);
   kit.time.advance(2 * DAY_MS);
-  kit.fate = withReleasedNode;
+  kit.fate = withLoneNode;
   kit.asked = [];
   await kit.until(copy, () => kit.asked.length > 10);
   expect([copy.refused, await kit.shop.at("count/a").get()]).toEqual([[], 100]);
@@ -241,24 +244,6 @@ test("with released nodes, an old edit waits for the node that may have it, and 
   await kit.settled(copy);
   expect(copy.refused).toMatchObject([{ slug: "outcome-unknown", ops: [{ by: 1 }] }]);
   expect(await kit.shop.at("count/a").get()).toBe(110);
-});
-
-test("an old edit goes to the released node that may have it, without its age", async () => {
-  const kit = await deviceKit({ nodes: ["http://us"] });
-  const copy = await kit.opened();
-  kit.fate = () => "down";
-  await count(copy);
-  await kit.until(copy, () => copy.status === "offline");
-  kit.time.advance(2 * DAY_MS);
-  kit.fate = withReleasedNode;
-  await kit.settled(copy);
-  expect([copy.refused, await kit.shop.at("count/a").get()]).toEqual([[], 1]);
-  // The client relies on this: a node refuses an unknown member with 400, and names it.
-  const edits = { device: "phone", marks: {}, unknownMember: 1 };
-  const body = JSON.stringify({ ...kit.batches()[0]?.body, edits });
-  const headers = { "content-type": "application/json" };
-  const response = await kit.node.call("POST", "/v1/batch?atomic", { body, headers });
-  expect([response.status, await response.text()]).toEqual([400, expect.stringContaining("unknownMember")]);
 });
 
 test("a refusal is not final while another node may have taken the edit; its mark ends the doubt", async () => {
@@ -301,7 +286,7 @@ test("a removal of a count whose outcome is unknown is refused with it", async (
   await copy.at("count/a").edit((it) => it.reset());
   await kit.until(copy, () => copy.status === "offline");
   kit.time.advance(2 * DAY_MS);
-  kit.fate = withReleasedNode;
+  kit.fate = withLoneNode;
   await kit.until(copy, () => {
     kit.time.advance(5_000);
     return copy.unsent.length === 0;
@@ -353,21 +338,6 @@ test("without a connection the pauses grow to 30 s, and an edit ends them", asyn
   await expect.poll(() => kit.asked.length).toBeGreaterThan(0);
 });
 
-test("at level 4, a value that the feed told while an edit lay on top of it was never seen, and stays", async () => {
-  const kit = await kitAtLevel(4);
-  const copy = await kit.opened();
-  await kit.goOffline(copy);
-  await copy.at("note/a").set("first");
-  await kit.shop.at("note/a").set("theirs");
-  await kit.shop.at("note/b").set("told");
-  kit.fate = ({ body }) => (body ? problem(503, "overloaded") : undefined);
-  await kit.until(copy, () => copy.at("note/b").now === "told");
-  expect([copy.at("note/a").now, copy.at("note/a").siblings]).toEqual(["first", []]);
-  await copy.at("note/a").set("second");
-  await kit.goOnline(copy);
-  expect((await kit.shop.at("note/a").read()).siblings.toSorted()).toEqual(["second", "theirs"]);
-});
-
 test("a value that arrives while an edit of its place waits shows as a sibling, and the next edit replaces it", async () => {
   const kit = await deviceKit();
   const copy = await kit.opened();
@@ -393,7 +363,7 @@ test("an edit that counts as having seen an older token still replaces the devic
   await kit.until(copy, () => kit.queued().length === 1);
   // The node takes the reset, and the feed doesn't tell it yet.
   const ends: (() => void)[] = [];
-  kit.fate = ({ body }) => (body ? undefined : silentFeed(ends));
+  kit.fate = ({ body }) => (body ? undefined : silentFeed(kit, ends));
   await kit.until(copy, () => copy.unsent.length === 0);
   await copy.edit((at) => [at("count/a").increment(), at("note/a").set("last")]);
   for (const end of ends) end();
@@ -426,8 +396,8 @@ test("a device that is restored from its own backup counts nothing twice, and it
   expect([copy.at("count/a").now, await kit.shop.at("count/a").get()]).toEqual([1_111, 1_111]);
 });
 
-test.each([4, 5])("a waiting edit counts once if two copies of its disk connect together (level %i)", async (level) => {
-  const kit = await kitAtLevel(level);
+test("a waiting edit counts once if two copies of its disk connect together", async () => {
+  const kit = await deviceKit();
   const count = (copy: Copy, by: number): Promise<void> => copy.at("count/a").edit((it) => it.increment(by));
   const first = await kit.opened();
   await kit.goOffline(first);

@@ -8,8 +8,6 @@ test("the bundle of `connect` and `openOffline` has no dependency, and has not g
   const { output } = await build({
     input: `${folder}offline/index.ts`,
     platform: "browser",
-    // The package has this in a file of its own, which is loaded on demand (bin/bundle.mjs).
-    external: [/legacy\/wire\.ts$/],
     write: false,
     output: { format: "esm", minify: true, comments: false },
   });

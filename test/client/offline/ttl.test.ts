@@ -2,7 +2,7 @@ import { expect, test } from "vitest";
 import { RESTORED } from "../../../src/kernel/restore-reason.ts";
 import { seededRng } from "../../../src/kernel/rng.ts";
 import { seedsFor } from "../../seed.ts";
-import { deviceKit, type Kit, problem } from "./kit.ts";
+import { deviceKit, type Kit } from "./kit.ts";
 
 // The TTL of an edit covers what its author saw, including the values of the device's earlier edits.
 
@@ -139,31 +139,21 @@ test.each([
 });
 
 test.each([
-  ["a restore", undefined, "1h", ["seen-lost"], undefined],
-  ["a restore", "1h", "none", ["seen-lost"], { note: "old" }],
-  ["a restore", "1h", "9h", [], { note: "old" }],
-  ["a token that is worth nothing", undefined, "1h", ["seen-lost"], undefined],
-  ["a token that is worth nothing", "1h", "none", ["seen-lost"], { note: "old" }],
+  [undefined, "1h", ["seen-lost"], undefined],
+  ["1h", "none", ["seen-lost"], { note: "old" }],
+  ["1h", "9h", [], { note: "old" }],
 ] as const)(
-  "after %s, a record with the ttl %s gets the ttl %s of an edit, or that is refused",
-  async (event, before, ttl, slugs, later) => {
+  "after a restore, a record with the ttl %s gets the ttl %s of an edit, or that is refused",
+  async (before, ttl, slugs, later) => {
     const kit = await deviceKit();
-    // From level 5 on, an edit needs no token.
-    if (event !== "a restore") kit.setLevel(4);
     const options = before ? { ttl: before } : {};
     await cartAt(kit, "a").edit((it) => it.note.set("old"), options);
     const copy = await kit.opened();
     await kit.goOffline(copy);
     await copy.at("cart/a").edit((it) => it.tags.add("mine"), { ttl });
-    const isRestore = event === "a restore";
-    if (isRestore) await cartAt(kit, "a").edit((it) => it.note.set("old"), { ...options, reason: `${RESTORED} today` });
+    await cartAt(kit, "a").edit((it) => it.note.set("old"), { ...options, reason: `${RESTORED} today` });
     await cartAt(kit, "a").edit((it) => it.milk.increment());
-    let isForeign = !isRestore;
-    kit.fate = ({ body }) => {
-      if (!body || !isForeign) return undefined;
-      isForeign = false;
-      return problem(400, "bad-feed");
-    };
+    kit.fate = () => undefined;
     await kit.settled(copy);
     expect(copy.refused.map(({ slug }) => slug)).toEqual(slugs);
     copy.tab.kill();

@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { deviceKit, kitAtLevel } from "./kit.ts";
+import { deviceKit } from "./kit.ts";
 
 // A copy notes each batch on its disk before it sends it. These are the cases in which that write fails.
 
@@ -15,25 +15,6 @@ test("a copy that is closed before the note sends nothing, also through a fetch 
   await kit.until(copy, () => copy.status === "closed");
   await kit.settled(await kit.opened());
   expect([kit.batches().length, await kit.shop.at("count/a").get()]).toEqual([1, 1]);
-});
-
-test("at level 4, a delete doesn't miss a value that an earlier tab has sent from a full disk", async () => {
-  const kit = await kitAtLevel(4);
-  const first = await kit.opened();
-  await kit.goOffline(first);
-  for (const tag of ["one", "two"]) await first.at("cart/a").edit((it) => it.tags.add(tag));
-  await first.at("cart/a").delete();
-  kit.device.isFull = true;
-  kit.fate = ({ body }) => void (body && Promise.resolve().then(first.tab.kill));
-  await kit.until(first, () => first.status === "closed");
-  await expect.poll(() => kit.shop.at("cart/a").get()).toEqual({ tags: ["one"] });
-  kit.device.isFull = false;
-  const next = await kit.open();
-  await kit.goOnline(next);
-  expect(next.refused).toMatchObject([{ slug: "seen-lost", ops: [{ op: "delete" }] }]);
-  await next.refused[0]?.again();
-  await kit.settled(next);
-  expect(await kit.shop.at("cart/a").get()).toBeUndefined();
 });
 
 test("edits that an earlier tab has sent from a full disk count once", async () => {

@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import type { OfflineOptions } from "../../../src/client/offline/types.ts";
 import type { AttachmentEdit } from "../../../src/client/types.ts";
-import { type Copy, deviceKit, type Kit, kitAtLevel, problem, restoredEmpty } from "./kit.ts";
+import { type Copy, deviceKit, type Kit, problem, restoredEmpty } from "./kit.ts";
 
 // Edits that an older version of the application has left. In version 2, counts are called `count/new/…`.
 
@@ -103,26 +103,23 @@ test("an old batch that never arrived and can't be upgraded is listed, and not s
   expect([slugsOf(copy), keysSent(kit)]).toEqual([["upgrade-failed", "upgrade-failed"], [["count/b"]]]);
 });
 
-test.each([4, 5])(
-  "a renamed field arrives although a schema refuses the name that was sent (level %i)",
-  async (level) => {
-    const kit = await kitAtLevel(level);
-    await kit.shop.at("cart/a").edit((it) => it.milk.increment());
-    const old = await kit.opened({ version: 1 });
-    kit.fate = () => "down";
-    await old.at("cart/a").edit((it) => Reflect.get(it, "memo").set("bob"), { onlyIf: "present" });
-    await kit.until(old, () => kit.batches().length > 0);
-    await old.at("cart/a").edit((it) => it.tags.add("done"), { onlyIf: "present" });
-    old.tab.kill();
-    kit.fate = ({ body }) => (JSON.stringify(body ?? {}).includes("memo") ? problem(422, "invalid-record") : undefined);
-    const copy = await kit.open({
-      version: 2,
-      upgrade: (parts) => JSON.parse(JSON.stringify(parts).replace("memo", "note")),
-    });
-    await kit.settled(copy);
-    expect([await kit.shop.at("cart/a").get(), copy.refused]).toEqual([{ milk: 1, note: "bob", tags: ["done"] }, []]);
-  },
-);
+test("a renamed field arrives although a schema refuses the name that was sent", async () => {
+  const kit = await deviceKit();
+  await kit.shop.at("cart/a").edit((it) => it.milk.increment());
+  const old = await kit.opened({ version: 1 });
+  kit.fate = () => "down";
+  await old.at("cart/a").edit((it) => Reflect.get(it, "memo").set("bob"), { onlyIf: "present" });
+  await kit.until(old, () => kit.batches().length > 0);
+  await old.at("cart/a").edit((it) => it.tags.add("done"), { onlyIf: "present" });
+  old.tab.kill();
+  kit.fate = ({ body }) => (JSON.stringify(body ?? {}).includes("memo") ? problem(422, "invalid-record") : undefined);
+  const copy = await kit.open({
+    version: 2,
+    upgrade: (parts) => JSON.parse(JSON.stringify(parts).replace("memo", "note")),
+  });
+  await kit.settled(copy);
+  expect([await kit.shop.at("cart/a").get(), copy.refused]).toEqual([{ milk: 1, note: "bob", tags: ["done"] }, []]);
+});
 
 test.each<[string, OfflineOptions["upgrade"]]>([
   ["is missing", undefined],
@@ -292,84 +289,3 @@ test("a value that upgrade moves replaces none that its new place had, and the d
 
 const inLowerCase: OfflineOptions["upgrade"] = (parts) =>
   parts.map((part) => ({ ...part, key: part.key.toLowerCase() }));
-
-test.each([
-  ["sets the moved value's place", "cart/A", "cart/a", "set"],
-  ["is moved onto a value", "cart/a", "cart/A", "set"],
-  ["is moved, as that value was", "cart/Ab", "cart/aB", "set"],
-  ["deletes the moved value's record", "cart/A", "cart/a", "delete"],
-] as const)(
-  "a waiting edit that %s leaves the value that its author had not seen there",
-  async (_, first, second, verb) => {
-    const kit = await deviceKit();
-    const old = await kit.opened({ version: 1 });
-    await kit.goOffline(old);
-    await old.at(first).edit((it) => it.note.set("first"));
-    await old.at(second).edit((it) => it.milk.increment());
-    await (verb === "set" ? old.at(second).edit((it) => it.note.set("second")) : old.at(second).delete());
-    old.tab.kill();
-    const copy = await kit.open({ version: 2, upgrade: inLowerCase });
-    await kit.goOnline(copy);
-    const { now, siblings } = copy.at(first.toLowerCase() as "cart/");
-    const notes = [now?.note, ...siblings.map(({ value }) => value)].sort();
-    expect([notes, now?.milk, copy.refused]).toEqual(
-      verb === "set" ? [["first", "second"], 1, []] : [["first"], undefined, []],
-    );
-  },
-);
-
-test("a field that upgrade adds to each edit has one value", async () => {
-  const kit = await deviceKit();
-  const old = await kit.opened({ version: 1 });
-  await kit.goOffline(old);
-  await old.at("cart/b").edit((it) => it.milk.increment());
-  await old.at("cart/b").edit((it) => it.tags.add("red"));
-  old.tab.kill();
-  const stamp = { op: "update", field: "note", ops: [{ op: "assign", value: "version 2" }] };
-  const copy = await kit.open({
-    version: 2,
-    upgrade: (parts) => parts.map(({ key, ops }) => ({ key, ops: [...ops, stamp] })),
-  });
-  await kit.goOnline(copy);
-  expect(copy.refused).toEqual([]);
-  expect(copy.entries()).toEqual([["cart/b", { milk: 1, tags: ["red"], note: "version 2" }]]);
-});
-
-test("a value is not moved over one that was under way when the version changed", async () => {
-  const kit = await deviceKit();
-  const old = await kit.opened({ version: 1 });
-  kit.fate = ({ body }) => (body || kit.batches().length > 0 ? "down" : undefined);
-  await old.at("note/a").set("first");
-  await kit.until(old, () => old.status === "offline");
-  await old.at("note/A").set("second");
-  old.tab.kill();
-  kit.fate = () => undefined;
-  const copy = await kit.open({ version: 2, upgrade: inLowerCase });
-  await kit.settled(copy);
-  expect([await valuesAt(kit, "note/a"), copy.refused]).toEqual([["first", "second"], []]);
-});
-
-test.each([
-  ["sets the moved value's place", "cart/A", "cart/a", "set"],
-  ["is moved onto a value", "cart/a", "cart/A", "set"],
-  ["is moved, as that value was", "cart/Ab", "cart/aB", "set"],
-  ["deletes the moved value's record", "cart/A", "cart/a", "delete"],
-] as const)(
-  "without names, a waiting edit that %s is refused, and the earlier value stays",
-  async (_, first, second, verb) => {
-    const kit = await kitAtLevel(4);
-    const old = await kit.opened({ version: 1 });
-    await kit.goOffline(old);
-    await old.at(first).edit((it) => it.note.set("first"));
-    await old.at(second).edit((it) => it.milk.increment());
-    await (verb === "set" ? old.at(second).edit((it) => it.note.set("second")) : old.at(second).delete());
-    old.tab.kill();
-    const copy = await kit.open({ version: 2, upgrade: inLowerCase });
-    await kit.goOnline(copy);
-    expect([copy.entries(), slugsOf(copy)]).toEqual([
-      [[first.toLowerCase(), { note: "first", milk: 1 }]],
-      ["seen-lost"],
-    ]);
-    await expect(copy.arrived()).rejects.toMatchObject({ slug: "seen-lost" });
-  },
-);

@@ -3,7 +3,7 @@ import type { SimCluster } from "../../sim/cluster.ts";
 import { founded, nodesIn, setHome } from "../../sim/homes.ts";
 import { moved } from "../../sim/moves.ts";
 import { put } from "../../sim/scenarios/kit.ts";
-import { edit, Handheld, plus, set, standing } from "../../sim/scenarios/seen-kit.ts";
+import { drop, edit, Handheld, plus, set, standing } from "../../sim/scenarios/seen-kit.ts";
 import { inCluster } from "../control-plane/clusters.ts";
 import { clientAt, numbered, OUTSIDE, shardOf } from "./records-kit.ts";
 
@@ -42,7 +42,12 @@ it("a device has a mark in each shard of an encrypted bucket, and a batch that s
       [third]: ["single"],
     });
     await phone.hear(OUTSIDE);
-    expect(phone.marks.sort()).toEqual([first, second].sort());
+    for (const [at, key] of [first, second].entries()) {
+      await phone.send(OUTSIDE, `drop-${key}`, [drop(key)]);
+      expect(await phone.count(OUTSIDE, at + 1, key)).toBe(200);
+    }
+    await phone.hear(OUTSIDE);
+    expect(phone.marks.sort()).toEqual([1, 2]);
     expect(phone.kinds).not.toContain("snapshot");
     expect((await clientAt(c, OUTSIDE)("GET /v1/kv")).json).toEqual({ buckets: [{ bucket: "b", records: 3 }] });
   }));
@@ -54,21 +59,23 @@ it("a bucket that moves takes the marks along, and what a device saw before the 
     await phone.send(OUTSIDE, "1", [set("own", "first")]);
     const counts = numbered(6).map((key) => [edit(key, plus(1))]);
     for (const [i, items] of counts.entries()) await phone.sendOnly(OUTSIDE, `lost-${i}`, items);
+    await phone.count(OUTSIDE, 1, "marked");
     const before = { seen: phone.token };
 
     await moved(c, OUTSIDE, "eu");
     await phone.hear(OUTSIDE);
-    expect([phone.kinds[0], phone.marks]).toEqual(["snapshot", ["lost-5"]]);
+    expect([phone.kinds[0], phone.marks]).toEqual(["snapshot", [1]]);
+    expect(await phone.count(OUTSIDE, 1, "marked")).toBe(200);
     for (const [i, items] of counts.entries())
       expect(await phone.send(OUTSIDE, `lost-${i}`, items, before)).toBe("200 late");
     for (const key of ["k", "own"]) expect(await phone.send(OUTSIDE, key, [set(key, "mine")], before)).toBe("200 late");
-    const once = Object.fromEntries(numbered(6).map((key) => [key, [1]]));
+    const once = Object.fromEntries([...numbered(6), "marked"].map((key) => [key, [1]]));
     expect(await standing(c, OUTSIDE)).toEqual({ ...once, k: ["mine", "old"], own: ["first", "mine"] });
 
     const inHome = { seen: phone.token };
     await moved(c, OUTSIDE, "everywhere");
     await phone.hear(OUTSIDE);
-    expect(phone.marks).toContain("own");
+    expect(phone.marks).toContain(1);
     expect(await phone.send(OUTSIDE, "3", [set("k", "third")], inHome)).toBe("200 late");
     expect(await phone.send(OUTSIDE, "4", [set("k", "settled")])).toBe("200");
     expect((await standing(c, OUTSIDE)).k).toEqual(["settled"]);

@@ -90,10 +90,10 @@ it("an attach that can't have its effect is refused by name, and a batch counts 
     expect(await eu.ops("b/empty", attachOp("e", 0, { type: "" }))).toBe("200");
     expect((await eu.ask("GET /v1/files/b/empty")).headers.get("content-type")).toBe("application/octet-stream");
 
-    // Only the mark of the device remembers this batch.
+    // The mark of the device remembers this edit.
     await eu.part("b/l", "b", 0, BYTES);
-    const offline = { items: [{ ...item("l", attachOp("b", length)), offline: {} }], seen: "" };
-    const marked = { ...offline, mark: { device: "phone", value: "1" } };
+    const edit = { ...item("l", attachOp("b", length)), edit: { id: 1_001, n: 1, names: [[]] } };
+    const marked = { seen: "", edits: { device: "phone", marks: {} }, items: [edit] };
     expect(await eu.tries("POST /v1/batch?atomic", marked)).toBe("200");
     expect(await eu.has("b/l", "b", BYTES)).toBe(true);
     await eu.ask("DELETE /v1/kv/b/l");

@@ -143,7 +143,7 @@ const WAYS: Readonly<Record<string, Way>> = {
     verbs: ALL,
     write: (client, step) => said(client("POST /v1/batch?atomic", { items: [itemOf(step, "ops")] })),
   },
-  device: {
+  seen: {
     type: "map",
     verbs: ALL,
     async write(client, step) {
@@ -151,8 +151,7 @@ const WAYS: Readonly<Record<string, Way>> = {
         items: [{ action: "get", bucket: step.bucket, key: step.key }],
       });
       const item = { ...itemOf(step, "ops"), context: json.results[0].context };
-      const mark = { device: "phone", value: step.key };
-      return said(client("POST /v1/batch?atomic", { seen: "", mark, items: [item] }));
+      return said(client("POST /v1/batch?atomic", { seen: "", items: [item] }));
     },
   },
   import: {

@@ -157,7 +157,6 @@ const DOCUMENT = '{"id":12345,"name":"Ada Lovelace","city":"London","active":tru
 const ATOMIC = { query: "?atomic" };
 const edit = (member: string): string =>
   `{"seen":"","edits":{"device":"d","marks":{}},"items":[${item("delete", "k", `"edit":{"id":1,"n":1,${member}}`)}]}`;
-const offline = (member: string): string => `{"seen":"","items":[${item("delete", "k", `"offline":{${member}}`)}]}`;
 
 const BATCHES: Record<string, Input> = {
   ...anyJson(`{"items":[${item("put", "k", '"value":@')}]}`, {}, "a put"),
@@ -193,11 +192,6 @@ const BATCHES: Record<string, Input> = {
   "an edit with many lists of names": {
     ...ATOMIC,
     shape: heaviest(within(edit('"names":@'), manyItems('["1"]'))),
-    gets: TOO_HEAVY,
-  },
-  "an older edit with many counters": {
-    ...ATOMIC,
-    shape: heaviest(within(offline('"newCounters":@'), manyItems("[]"))),
     gets: TOO_HEAVY,
   },
 };

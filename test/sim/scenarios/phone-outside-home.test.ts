@@ -64,9 +64,10 @@ it("the terms of an offline edit reach the holder", () => {
     await founded(c);
     await setHome(c, "home", { buckets: ["b"], regions: { eu: "all" }, shards: 1 });
     await ops(c, "eu1", KEY, [{ op: "assign", value: "newer" }]);
-    const items = [{ action: "delete", bucket: "b", key: KEY, offline: { revision: null, unmodifiedSinceMs: 1 } }];
-    const answer = await sendJson(c, "ap1", "POST", "/v1/batch?atomic", { seen: "", items });
-    expect(await answer.text()).toContain("a value that was written after it");
+    const items = [{ action: "delete", bucket: "b", key: KEY, edit: { id: 1, n: 1 }, offline: { revision: "older" } }];
+    const edits = { device: "phone", marks: {} };
+    const answer = await sendJson(c, "ap1", "POST", "/v1/batch?atomic", { seen: "", edits, items });
+    expect(await answer.text()).toContain("the record has changed since");
   };
   return inCluster(1, run, { nodes: nodesIn({ eu: 1, ap: 1 }) });
 });

@@ -6,7 +6,7 @@ import { founded, nodesIn, sendJson, setHome } from "../homes.ts";
 import { moved } from "../moves.ts";
 import { Phone } from "../phone.ts";
 import { get, ops, put } from "./kit.ts";
-import { edit, Handheld, monthPasses, plus } from "./seen-kit.ts";
+import { Handheld, monthPasses } from "./seen-kit.ts";
 
 it("a batch whose response was lost counts once after a month, whether the device reads the feed or retries", () =>
   inCluster(
@@ -26,7 +26,7 @@ it("a batch whose response was lost counts once after a month, whether the devic
       stop();
       // This one wakes up and repeats its batch, because it takes its feed for live.
       const laptop = new Handheld(cluster, "laptop");
-      await laptop.sendOnly("eu1", "lost", [edit("count", plus(1))]);
+      await laptop.count("eu1", 1, "count");
 
       await monthPasses(cluster);
       phone.lostPercent = 0;
@@ -35,7 +35,7 @@ it("a batch whose response was lost counts once after a month, whether the devic
       await phone.copy.arrived();
       await cluster.kernel.sleep(1_000);
       expect([await get(cluster, "eu1", "dev-title"), phone.copy.at("dev-title").now, asked.length]).toEqual([1, 1, 1]);
-      expect(await laptop.send("eu1", "lost", [edit("count", plus(1))])).toBe("200");
+      expect(await laptop.count("eu1", 1, "count")).toBe(200);
       expect(await get(cluster, "eu1", "count")).toBe(1);
       phone.kill();
     },

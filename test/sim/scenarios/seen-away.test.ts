@@ -7,7 +7,7 @@ import type { SimCluster } from "../cluster.ts";
 import { founded, heldAt, nodesIn, runningAt, setHome, settled } from "../homes.ts";
 import { withRealLayout } from "../real-layout.ts";
 import { put } from "./kit.ts";
-import { drop, edit, Handheld, monthPasses, plus, set, standing } from "./seen-kit.ts";
+import { drop, Handheld, monthPasses, set, standing } from "./seen-kit.ts";
 
 withRealLayout();
 
@@ -61,14 +61,13 @@ describe.each(CASES)("a device whose bucket lives $where", ({ where, runs }) => 
           await phone.hear(US);
           expect(phone.kinds).toEqual(["record", "token"]);
 
-          const lost = [edit("my/count", plus(1))];
-          await phone.sendOnly(EU, "lost", lost);
+          await phone.count(EU, 1, "my/count");
           await put(c, US, "my/changed", "theirs");
           await monthPasses(c);
           const old = { seen: phone.token };
           await phone.hear(US);
-          expect([phone.kinds[0], phone.marks]).toEqual(["snapshot", ["lost"]]);
-          expect(await phone.send(US, "lost", lost, old)).toBe("200");
+          expect([phone.kinds[0], phone.marks]).toEqual(["snapshot", [1]]);
+          expect(await phone.count(US, 1, "my/count")).toBe(200);
           const items = [set("my/seen", "mine"), set("my/changed", "mine"), drop("my/dropped")];
           expect(await phone.send(US, "next", items, old)).toBe("200");
           expect(await early.send(US, "first", [set("my/early", "mine"), set("my/news", "mine")])).toBe("200");

@@ -1,13 +1,14 @@
 import { clientAt, type Reply } from "../../cluster/placement/records-kit.ts";
 import type { SimCluster } from "../cluster.ts";
 
-// A device that stories steer step by step: it speaks the wire of `seen`, marks and contexts, and decides nothing by itself.
+// A device that stories steer step by step: it sends batches with `seen` and contexts, or edits with names, and decides
+// nothing by itself.
 
 interface Told {
   readonly key: string;
   readonly value?: unknown;
   readonly siblings?: readonly { readonly value: unknown }[];
-  readonly values?: readonly string[];
+  readonly batches?: readonly { readonly edits: readonly { readonly n: number }[] }[];
 }
 
 export interface Item {
@@ -22,8 +23,8 @@ export const plus = (by: number): object => ({ op: "increment", by });
 
 export class Handheld {
   readonly records = new Map<string, Told>();
-  /** The names that the last stream told as marks, and the kinds of all its lines. */
-  marks: string[] = [];
+  /** The numbers of the edits in the last stream's marks, and the kinds of all its lines. */
+  marks: number[] = [];
   kinds: string[] = [];
   token = "";
   headers: Readonly<Record<string, string>> = {};
@@ -31,7 +32,6 @@ export class Handheld {
   readonly #id: string;
   readonly #prefix: string;
   readonly #own = new Map<string, string>();
-  #after: string | undefined;
 
   constructor(c: SimCluster, id = "phone", prefix = "") {
     this.#c = c;
@@ -62,7 +62,7 @@ export class Handheld {
     if (kind === "snapshot") this.records.clear();
     if (kind === "record") this.records.set(data.key, data);
     if (kind === "deleted") this.records.delete(data.key);
-    if (kind === "mark") this.marks.push(...(data.values ?? []));
+    if (kind === "edits") this.marks.push(...(data.batches ?? []).flatMap(({ edits }) => edits.map(({ n }) => n)));
     if (kind === "token") this.token = token;
     return kind === "token";
   }
@@ -71,7 +71,6 @@ export class Handheld {
   sendOnly(node: string, name: string, items: readonly Item[], more: object = {}): Promise<Reply> {
     const body = {
       seen: this.token,
-      mark: { device: this.#id, value: name, after: this.#after },
       items: items.map((item) => ({ bucket: "b", context: this.#own.get(item.key), ...item })),
       ...more,
     };
@@ -84,8 +83,14 @@ export class Handheld {
     if (status !== 200) return `${status} ${json.type}`;
     for (const [i, { key }] of items.entries())
       if (json.results[i].context) this.#own.set(key, json.results[i].context);
-    this.#after = json.after;
     return json.late ? "200 late" : "200";
+  }
+
+  /** Adds 1 to a counter, as the device's edit with this number. Resolves with the status. */
+  async count(node: string, n: number, key: string): Promise<number> {
+    const items = [{ bucket: "b", ...edit(key, plus(1)), edit: { id: 1_000 + n, n, names: [[]] } }];
+    const body = { seen: this.token, edits: { device: this.#id, marks: {}, inDoubt: n - 1 }, items };
+    return (await clientAt(this.#c, node)("POST /v1/batch?atomic", body, this.headers)).status;
   }
 }
 

@@ -62,7 +62,6 @@ describe("a batch with seen", () => {
         set: [["b", "c"]],
       });
       await phone.hear(EU);
-      expect(phone.marks).toEqual(["first"]);
       expect(phone.kinds.filter((kind) => kind === "token" || kind === "snapshot")).toEqual(["token"]);
       expect(await phone.send(EU, "second", [set("changed", "settled")])).toBe("200");
       expect((await atAll(c)).changed).toEqual(["settled"]);
@@ -76,12 +75,14 @@ describe("a batch with seen", () => {
       await phone.hear(EU);
       await put(c, EU, "k", "theirs");
       for (const key of ["shared", "at-once"]) await ops(c, EU, key, [plus(10)]);
-      const reset = edit("at-once", plus(2), { op: "reset" });
-      const first = [set("k", "one"), edit("shared", plus(2)), edit("alone", plus(2)), reset];
+      expect(await phone.send(EU, "0", [edit("at-once", plus(2), { op: "reset" })])).toBe("409 seen-lost");
+      const first = [set("k", "one"), edit("shared", plus(2)), edit("alone", plus(2))];
       // The answer to a repetition has the same contexts.
       await phone.sendOnly(EU, "1", first);
-      await phone.send(EU, "1", first);
-      await phone.send(US, "2", [set("k", "two"), drop("shared"), drop("alone")]);
+      expect(await phone.send(EU, "1", first)).toBe("200");
+      await c.converged();
+      expect(await phone.send(US, "2", [set("k", "two"), drop("alone")])).toBe("200");
+      expect(await phone.send(US, "3", [drop("shared")])).toBe("409 seen-lost");
       expect(await atAll(c)).toEqual({ k: ["theirs", "two"], shared: [13], "at-once": [11] });
     }),
   );
@@ -96,7 +97,7 @@ describe("a batch with seen", () => {
       const both = [edit("count", plus(1)), set("twice", "one")];
       await phone.sendOnly(US, "1", both);
       expect(await phone.send(EU, "1", both)).toBe("200");
-      expect(await phone.send(US, "2", [set("other", 1)])).toBe("504 session-not-met");
+      expect(await phone.send(US, "2", [set("twice", "two")])).toBe("504 session-not-met");
       await phone.send(EU, "2", [set("other", 1), set("twice", "two")]);
       await put(c, EU, "k", "seen");
       const tablet = new Handheld(c, "tablet");
@@ -127,9 +128,7 @@ describe("a batch with seen", () => {
         ["400 not-seen", one, { seen: now.token }],
         ["400 bad-feed", one, { seen: "x" }],
         ["400 bad-context", [{ ...set("in/k", 1), context: "x" }]],
-        ["400 bad-receipt", one, { mark: { device: "d", value: "v", after: "x" } }],
-        ["400 bad-item", one, { mark: { device: "a/b", value: "v" } }],
-        ["400 bad-item", one, { seen: undefined }],
+        ["400 bad-item", one, { seen: undefined, late: true }],
         ["400 bad-item", []],
         ["400 bad-item", [...one, ...one]],
         ["400 bad-item", [{ action: "get", key: "in/k" }]],
@@ -189,7 +188,7 @@ it(
           grants: patterns.map((keyPattern) => ({ verb: "write", bucketPrefix: "b", keyPattern })),
         });
       await allow("ada/");
-      await ask("PUT /v1/buckets/b", { type: "register" });
+      await ask("PUT /v1/buckets/b", {});
       phone.headers = bearer((await ask("POST /v1/tokens", { roles: ["r"], label: "ada" })).json.secret);
       for (const key of ["ada/k", "team/k"]) await put(c, EU, key, "old");
       await phone.hear(EU);
@@ -198,24 +197,25 @@ it(
       await allow("ada/", "team/");
       expect(await phone.send(EU, "2", [set("team/k", "mine")])).toBe("200 late");
       expect(await atAll(c)).toEqual({ "ada/k": ["mine"], "team/k": ["mine", "old"] });
+      expect(await phone.count(EU, 1, "ada/n")).toBe(200);
       await phone.hear(EU);
-      expect(phone.marks).toEqual(["2"]);
+      expect(phone.marks).toEqual([1]);
 
       const [namesake, plain] = [new Handheld(c), new Follower()];
       await namesake.hear(EU);
       await plain.follow(c, EU, 10);
-      await phone.send(EU, "3", [set("ada/k", "again")]);
+      await phone.count(EU, 2, "ada/n");
       await namesake.hear(EU);
       await plain.follow(c, EU, 100);
-      expect([namesake.kinds, plain.told]).toEqual([["record", "token"], ['record ada/k "again"']]);
-      const counted = { buckets: [{ bucket: "b", records: 2 }] };
+      expect([namesake.kinds, plain.told]).toEqual([["record", "token"], ["record ada/n 2"]]);
+      const counted = { buckets: [{ bucket: "b", records: 3 }] };
       expect((await ask("GET /v1/kv")).json).toEqual(counted);
-      await new Handheld(c, "tablet").send(EU, "4", [set("ada/k", "more")]);
+      await new Handheld(c, "tablet").count(EU, 1, "ada/n");
       expect((await ask("GET /v1/kv")).json).toEqual(counted);
       const marks = encodeURIComponent("\u{10FFFF}mark/");
-      expect((await ask("GET /v1/kv/b?limit=2")).json).toEqual((await ask("GET /v1/kv/b")).json);
+      expect((await ask("GET /v1/kv/b?limit=3")).json).toEqual((await ask("GET /v1/kv/b")).json);
       expect((await ask(`GET /v1/kv/b?prefix=${marks}`)).json.items).toEqual([]);
-      expect((await ask("GET /v1/export")).text.trim().split("\n")).toHaveLength(2);
+      expect((await ask("GET /v1/export")).text.trim().split("\n")).toHaveLength(3);
       expect((await ask(`PUT /v1/kv/b/${marks}x`, 1)).json.type).toBe("bad-key");
     },
     { secured: true },

@@ -49,9 +49,10 @@ export const CONDITIONS_ERRORS: ErrorSubject = {
         },
         {
           type: "outcome-unknown",
-          status: [504],
-          cause: "The change may or may not be applied.",
-          remedy: "Retry a write with the same `Idempotency-Key`. Read the configuration with `?consistent`.",
+          status: [409, 504],
+          cause: "The change may or may not be applied. With 409: an earlier library has sent edits without names.",
+          remedy:
+            "Retry a write with the same `Idempotency-Key`. Read the configuration with `?consistent`. With 409, update the client library.",
         },
       ],
     },

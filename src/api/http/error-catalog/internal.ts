@@ -42,5 +42,5 @@ export const INTERNAL_TYPES: Readonly<Record<string, readonly string[]>> = {
     "unknown-copy",
     "unknown-share",
   ],
-  "Steps that a node handles itself": ["document-gone", "has-counted", "has-key", "needs-barrier", "not-yet"],
+  "Steps that a node handles itself": ["document-gone", "has-key", "needs-barrier", "not-yet"],
 };

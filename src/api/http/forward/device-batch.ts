@@ -8,7 +8,7 @@ import { type AnyResponse, bufferResponse, callWith, type RoutedRequest } from "
 /** How long a replica waits for the other replicas before its refusal is final. More would slow each refusal in a network partition. */
 const CATCH_UP_MS = 1_000;
 
-/** Forwards a batch that has a mark. If an item is refused, a replica that has caught up with all others validates the batch again. If some
+/** Forwards a batch that has `edits`. If an item is refused, a replica that has caught up with all others validates the batch again. If some
  *  replicas are unreachable, the refusal gets the field `holdersAway`.
  *  @param send must not try a second replica after a broken link: the device has to learn that its batch may have been applied */
 export async function forwardDeviceBatch(

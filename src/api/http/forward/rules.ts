@@ -95,8 +95,7 @@ async function sendAtomic(proxy: ShardProxy, request: RoutedRequest): Promise<An
   call.budget?.refund(call.budget.weight);
   const body = JSON.stringify({ ...batch.terms, items: batch.items });
   const buffered = { ...request, call: callWith(call, { body }) };
-  if (!(batch.terms?.mark ?? batch.terms?.edits) || proxy.router.fitHere(find()))
-    return forwardToShard(proxy, buffered, find);
+  if (!batch.terms?.edits || proxy.router.fitHere(find())) return forwardToShard(proxy, buffered, find);
   return forwardDeviceBatch(buffered, (attempt) => forwardToShard(proxy, attempt, find, { mayRepeat: false }));
 }
 

@@ -141,7 +141,7 @@ class UpstreamProxy implements Handlers {
     if (batch.items.every(({ action }) => action === "get") && !isInHome()) return answerBatch(api, call, batch);
     const body = JSON.stringify({ ...batch.terms, items: batch.items });
     const buffered = { ...request, call: callWith(call, { body }) };
-    return (batch.terms?.mark ?? batch.terms?.edits)
+    return batch.terms?.edits
       ? forwardDeviceBatch(buffered, (attempt) => this.#forward(attempt))
       : this.#forward(buffered);
   }

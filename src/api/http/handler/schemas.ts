@@ -12,12 +12,11 @@ import {
   policySchema,
   TOKEN_LIFE_MS_MAX,
 } from "../../../core/metadata/schemas.ts";
-import { DEVICE, editSchema, editsSchema } from "../../../db/api.ts";
+import { editSchema, editsSchema } from "../../../db/api.ts";
 import { OPS_MAX, opSchema, valueSchema } from "./op-schemas.ts";
 
 // The schemas of request bodies. Requests are checked against them, and /openapi.json publishes them.
 
-export const BATCH_NAME_CHARS_MAX = 128;
 export const LOGIN_TOKEN_CHARS_MAX = 4_000;
 
 const counterPlace = z
@@ -70,9 +69,8 @@ const offline = z
   .strictObject({
     revision: z.string().max(64).nullable().optional().openapi({
       description:
-        "The revision of the record as the writer received it: empty if it came without one, null if there was no record.",
+        "For an edit without `names`: the revision of the record as the writer received it; null if there was no record.",
     }),
-    sawMore: z.boolean().optional().openapi({ description: "The writer saw more than `seen` and `context` name." }),
     expires: z.iso.datetime().nullable().optional().openapi({
       description:
         "The expiry of the record as the writer received it; null if it had none. The item is refused if it would expire earlier.",
@@ -80,22 +78,10 @@ const offline = z
     sentMs: z.number().nullable().optional().openapi({
       description: "When the request was sent, by the node's clock, in ms since 1970. Ages count back from this time.",
     }),
-    removesAll: z.boolean().optional().openapi({
-      description: "The item is refused if one of its removals would leave a value that the writer has not seen.",
-    }),
-    newCounters: z.array(z.array(z.string())).optional().openapi({
-      description:
-        "The paths at which the item counts or resets, and where its writer saw no counter, or has recreated one with bounds.",
-    }),
-    unmodifiedSinceMs: z.number().optional().openapi({
-      description:
-        "The item is refused if it would remove or replace a value from after this time, in ms since 1970, that its context does not name.",
-    }),
     assigned: z.array(assignment).max(OPS_MAX).optional(),
   })
   .openapi("OfflineEdit", {
-    description:
-      "The item was written earlier, on a device. It removes all that its writer saw, or is refused with 409 `seen-lost` or `seen-not-here`. It needs `seen`.",
+    description: "When the edit of a device was made, and what its author knew of the record. It needs `edit`.",
   });
 const edit = editSchema.meta({
   description:
@@ -131,17 +117,8 @@ const deviceOptions = {
     description:
       "A token of /v1/changes, or an empty string if the writer has never received anything. The items replace only values that the writer had received. It needs ?atomic, and writes of one bucket.",
   }),
-  mark: z
-    .strictObject({
-      device: z.string().regex(DEVICE, { error: "must be 1 to 64 of A-Z a-z 0-9 _ -" }),
-      value: z.string().min(1).max(BATCH_NAME_CHARS_MAX).openapi({ description: "The name of this batch." }),
-      after: z.string().optional().openapi({ description: "From the response to the device's last batch." }),
-    })
-    .optional()
-    .openapi({ description: "Written with the items, and reported by /v1/changes?device. It needs `seen`." }),
   edits: editsSchema.optional().meta({
-    description:
-      "The device whose edits the items are, and what it knows of its marks. It replaces `mark` for items with `edit`.",
+    description: "The device whose edits the items are, and what it knows of its marks. The items need `edit`.",
   }),
   late: z.boolean().optional().openapi({
     description:

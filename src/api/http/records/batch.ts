@@ -12,6 +12,7 @@ import {
   weighBatch,
 } from "../../../db/api.ts";
 import { InputError, present } from "../../../kernel/assert.ts";
+import { ProblemError } from "../../../kernel/problem-error.ts";
 import { checkType, readJson } from "../../listener/body.ts";
 import { checkParameters, flagOf, type HttpRequest, parseQuery } from "../../listener/request.ts";
 import { type Api, addSessionState, baseHeaders, type HeaderMap } from "../handler/api.ts";
@@ -37,11 +38,25 @@ async function readBatch(api: Api, call: HttpRequest): Promise<Batch> {
   refuseConditions(call, "give an item ifMatch, ifNoneMatch or context");
   const { bodyBytes, batchItems } = api.config.limits;
   const body = await readJson(call, bodyBytes, { itemsMax: batchItems, tooMany: () => tooManyItems(batchItems) });
+  refuseEditsWithoutNames(body);
   const { items, ...terms } = check(batchSchema, body, "bad-item");
   if (query.has("maxStaleness") && !items.some(({ action }) => action === "get"))
     throw new InputError("bad-parameter", "maxStaleness is a bound for reads, and this batch has no get");
   const isMinimal = prefers(call, MINIMAL) && items.some(({ action }) => action === "ops");
   return { items, terms, isAtomic: flagOf(query, "atomic"), isMinimal };
+}
+
+/** A node of an earlier release may have applied such a batch. Its library lists the edits after a 409, and would retry a
+ *  504 forever. */
+function refuseEditsWithoutNames(body: unknown): void {
+  const { mark, edits, items } = Object(body) as Record<string, unknown>;
+  const hasNoNames = (item: unknown): boolean => "offline" in Object(item) && !("edit" in Object(item));
+  if (mark === undefined && (edits !== undefined || !Array.isArray(items) || !items.some(hasNoNames))) return;
+  throw new ProblemError(
+    "outcome-unknown",
+    "nodes no longer accept edits without names. Nothing was written now, but an earlier attempt may have been applied: update the client library",
+    { status: 409 },
+  );
 }
 
 /** `POST /v1/batch`. */
@@ -60,11 +75,11 @@ export async function answerBatch(api: Api, call: HttpRequest, request: Batch): 
   const context = { ...writeContextOf(call, parseQuery(call.search)), budget: call.budget };
   call.budget?.charge(weighBatch(request));
   const result = await (request.isAtomic ? records.batchAt(api, context, request) : records.batch(context, request));
-  const { results, unmet, after, isLate } = result;
+  const { results, unmet, isLate } = result;
   const headers: HeaderMap = { ...baseHeaders(api, call), "content-type": unmet ? PROBLEM_TYPE : JSON_TYPE };
   if (request.isMinimal && !seenTermsOf(request)) headers["preference-applied"] = MINIMAL;
   addSessionState(headers, result);
-  if (!unmet) return new Response(toJson({ results, after, late: isLate || undefined }), { headers });
+  if (!unmet) return new Response(toJson({ results, late: isLate || undefined }), { headers });
   const { problem } = present(problemOf(unmet), "it is an InputError");
   const members = Object.entries({ ...problem, instance: call.id });
   const view = new Map<string, View>(members.map(([name, value]) => [name, new RawJson(JSON.stringify(value))]));

@@ -30,8 +30,6 @@ const sibling = z
     names,
   })
   .openapi("FeedSibling");
-const dot = z.object({ writer: z.string(), seq: count }).openapi("FeedDot", FOR_DEVICES);
-const ranges = z.array(z.object({ writer: z.string(), from: count, to: count }).openapi("FeedDots", FOR_DEVICES));
 const level = z.string().optional();
 
 const values = {
@@ -58,9 +56,6 @@ const DATA = {
       ...values,
       conflict: z.string().optional(),
       revision: z.string().optional().openapi(FOR_DEVICES),
-      lacks: ranges.optional(),
-      missing: ranges.optional(),
-      recent: z.array(dot).optional(),
     })
     .openapi("FeedRecord"),
   deleted: z
@@ -70,7 +65,6 @@ const DATA = {
       at: time.optional(),
       by: z.string().optional(),
       reason: z.string().optional(),
-      lacks: ranges.optional(),
     })
     .openapi("FeedDeleted"),
   token: z
@@ -89,15 +83,8 @@ const DATA = {
       level,
     })
     .openapi("FeedEdits", FOR_DEVICES),
-  mark: z
-    .object({
-      values: z.array(z.string()),
-      dots: z.array(z.object({ name: z.string(), ...dot.shape })),
-      covered: z.array(dot).optional(),
-      level,
-    })
-    .openapi("FeedMark", FOR_DEVICES),
-  lost: z.object({ lacks: ranges.optional() }).openapi("FeedLost", FOR_DEVICES),
+  mark: z.object({ values: z.array(z.string()), level }).openapi("FeedMark", FOR_DEVICES),
+  lost: z.object({}).openapi("FeedLost", FOR_DEVICES),
 } satisfies Record<FeedKind, z.ZodType>;
 
 const token = z.string().openapi({ description: "Send it as ?since to resume." });

@@ -152,13 +152,10 @@ export const batchResults = z
         contentType: z.string().optional(),
         value: value.optional(),
         durable: z.string().optional(),
-        revision: z.string().optional().openapi({ description: "For `offline` in the next edit of this record." }),
-        sawMore: z.literal(true).optional().openapi({ description: "For `offline`, too." }),
         expires,
         problem: problem.optional(),
       }),
     ),
-    after: z.string().optional().openapi({ description: "For `mark.after` in the device's next batch." }),
     late: z
       .literal(true)
       .optional()

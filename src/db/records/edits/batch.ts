@@ -42,7 +42,7 @@ const UNKNOWN: Received = { received: "unknown", vector: new VersionVector() };
 /** Throws InputError unless the batch is atomic, and has only edits of one bucket. */
 export function checkEditBatch({ isAtomic, items, terms }: Batch): readonly Item[] {
   const refusal = (rule: string): InputError => new InputError("bad-item", `a batch of a device's edits ${rule}`);
-  if (!terms?.edits || terms.seen === undefined || terms.mark) throw refusal("needs edits and seen, and has no mark");
+  if (!terms?.edits || terms.seen === undefined) throw refusal("needs edits and seen");
   if (!isAtomic) throw refusal("needs ?atomic");
   if (new Set(items.map(({ bucket }) => bucket)).size !== 1) throw refusal("writes to one bucket");
   if (!items.every(isItem)) throw refusal("has the member edit in each item, and no context");
@@ -56,7 +56,7 @@ function isItem(item: BatchItem): item is Item {
 }
 
 export function isEditBatch({ items, terms }: Batch): boolean {
-  return terms?.edits !== undefined || items.some((item) => "edit" in item && item.edit !== undefined);
+  return terms?.edits !== undefined || items.some((item) => ("edit" in item && item.edit) || "offline" in item);
 }
 
 export async function runEditBatch(local: LocalShard, context: Context, batch: Batch): Promise<BatchOutcome> {
@@ -137,7 +137,7 @@ class BatchWriter {
 
   /** For each item, whether this node has all that its author saw. Waits briefly for what is missing. */
   async #received(): Promise<Received[]> {
-    const targets = this.#items.map(({ bucket, key }) => ({ bucket, key, offline: { revision: "" } }));
+    const targets = this.#items.map(({ bucket, key }) => ({ bucket, key, wasReceived: true }));
     const claim = (isLate: boolean): ReturnType<typeof meetClaim> =>
       meetClaim(this.#local, this.#context.caller, { token: this.#terms.seen, isLate }, targets);
     try {

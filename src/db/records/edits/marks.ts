@@ -31,7 +31,7 @@ export const BATCHES_MAX = 16;
 
 const EDITS = "edits/";
 
-/** The key prefix of these marks, beside the marks of earlier feature levels.
+/** The key prefix of these marks, beside the marks of batches without names (db/changes/old-formats/).
  *  @param marks the key prefix of all marks of one device */
 export function editMarksOf(marks: string): string {
   return marks + EDITS;

@@ -1,6 +1,6 @@
 import type { IdRange, ValueId } from "../../../../crdt/index.ts";
 
-// The members of a batch with which a device sends its edits, from feature level 5 on (docs/reference/sync-protocol.md).
+// The members of a batch with which a device sends its edits (docs/reference/sync-protocol.md).
 
 /** The most names in one item. An edit that would need more goes by its record's revision. */
 export const NAMES_MAX = 20_000;

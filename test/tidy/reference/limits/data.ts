@@ -4,7 +4,6 @@ import * as exactRemoval from "../../../../crdt/exact-removal.ts";
 import * as expiredValues from "../../../../crdt/expired-values.ts";
 import * as crdtPath from "../../../../crdt/path.ts";
 import * as bucketsSettings from "../../../../src/api/http/buckets/settings.ts";
-import * as handlerSchemas from "../../../../src/api/http/handler/schemas.ts";
 import * as attempts from "../../../../src/client/attempts.ts";
 import * as transport from "../../../../src/client/transport.ts";
 import * as balancerInputs from "../../../../src/cluster/placement/balancer/inputs.ts";
@@ -195,7 +194,6 @@ No such limit applies to a single record, or to the records that a replica loads
       ["wait for a session before the stream starts", seconds(consistencySession.SESSION_MS), "504 `session-not-met`"],
       ["time without a shard's holder before the stream ends", seconds(mergedFeed.WITHOUT_HOLDER_MS)],
       ["device id", `1 to ${count(deviceMarks.DEVICE_CHARS_MAX)} of \`A-Z a-z 0-9 _ -\``],
-      ["name of a device's batch", `1 to ${count(handlerSchemas.BATCH_NAME_CHARS_MAX)} characters`],
       ["lifetime of a [device mark](sync-protocol.md)", `${days(deviceMarks.MARK_TTL_MS)} after its last batch`],
     ],
   },

@@ -1,7 +1,7 @@
 import type { Op } from "../../op.ts";
 import type { Edit, FeedRecord, News, Part, Place } from "../device.ts";
-import { LEGACY_MARK } from "../journal.ts";
 import type { LocalStore } from "../local-store.ts";
+import { BATCH_MARK } from "./batch-marks.ts";
 
 // Earlier releases kept no journal. They stored a digest of the device's confirmed operations in each record.
 
@@ -42,7 +42,7 @@ export function adoptedWork(copy: LocalStore): News {
       ...place,
       serial: place.serial + 1,
       losses: 0,
-      ...(dropped > 0 && { dropped: { [LEGACY_MARK]: dropped } }),
+      ...(dropped > 0 && { dropped: { [BATCH_MARK]: dropped } }),
     },
   };
 }
