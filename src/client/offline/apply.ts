@@ -87,7 +87,7 @@ export function checkSizes(ops: readonly Op[], bytesMax: number = VALUE_BYTES_MA
 }
 
 /** Returns a field of a map as the map stores it. */
-export function fieldOf(map: unknown, field: string): unknown {
+function fieldOf(map: unknown, field: string): unknown {
   return memberOf((map as Typed | undefined)?.value, field);
 }
 
