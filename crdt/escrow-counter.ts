@@ -256,10 +256,7 @@ function excessOf(shares: readonly Share[], plainSum: bigint): bigint {
 
 const NO_COUNTERS: ReturnType<typeof boundedIn> = [];
 
-function begin(
-  { value, min, max, id, opening }: BoundedOp & { op: "bound" },
-  shares: readonly Share[],
-): Plan {
+function begin({ value, min, max, id, opening }: BoundedOp & { op: "bound" }, shares: readonly Share[]): Plan {
   if (!isDeleted(shares)) throw new HasBounds(totalOf(shares));
   if (min === null && max === null)
     throw new InputError("bad-bounds", "a counter with bounds needs a min, a max, or both");

@@ -22,9 +22,6 @@ export interface LifeWish {
   /** For a write with a context: true if this unseen value belongs to the record that the writer saw, and so gets the
    *  write's TTL. By default, that is so unless one of the two writes replaces the whole record. */
   readonly isOfSeenRecord?: ((value: Cell) => boolean) | undefined;
-  /** True for a sum that has the writer's own increments besides unseen ones. A later expiry covers the sum, so that
-   *  they aren't lost. */
-  readonly hasOwnCounts?: ((cell: Cell) => boolean) | undefined;
 }
 
 /** Milliseconds of wall-clock time; -Infinity if nothing is known. */

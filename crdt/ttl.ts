@@ -1,7 +1,7 @@
 import type { Summarizer } from "./blocks.ts";
 import { type Dot, dotKey } from "./dot.ts";
-import { type DotLife, endsByDots, lifeByDots, valuesByDots } from "./old-formats/dot-expiry.ts";
 import { storedLifetimesOf, writtenMsOf } from "./lifetime.ts";
+import { type DotLife, endsByDots, lifeByDots, valuesByDots } from "./old-formats/dot-expiry.ts";
 import { NEVER, type Phase } from "./phases.ts";
 import { type Cell, EMPTY_ROW, filterRow, findCells, hasKind, largeCells, type Row, withoutCells } from "./row.ts";
 import { isTtlChange, lastEndOf, lateEndOf, type TtlChange, ValueExpiries } from "./value-expiries.ts";

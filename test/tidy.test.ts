@@ -280,7 +280,6 @@ describe("a newcomer can enter the manual", () => {
       [],
     );
   });
-
 });
 
 describe("lists that are written several times name the same", () => {

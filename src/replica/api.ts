@@ -177,7 +177,6 @@ export interface ReplicaApi {
   subscribe(listener: (event: ReplicaEvent) => void, withMarks?: boolean): () => void;
 }
 
-export { hasUnseenCount } from "./escrow/moved-shares.ts";
 export type { StockProblem } from "./escrow/stock-watch.ts";
 export type { Receipt } from "./idempotency/receipts.ts";
 export { type JournalEntry, readJournalRecord } from "./write/conflict-journal.ts";

@@ -3,7 +3,7 @@ import { createServer, type Server } from "node:http";
 import type { AddressInfo } from "node:net";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { NodeClient } from "../../src/cli/framework/http-client.ts";
-import { levelsText, misplacedOf, outagesOf, outageText } from "../../src/cli/upgrade/upgrade-plan.ts";
+import { levelsText, misplacedOf, outagesOf, outageText, whyNotRolling } from "../../src/cli/upgrade/upgrade-plan.ts";
 
 describe("shards that lose their only holder", () => {
   const shards = [
@@ -25,12 +25,18 @@ describe("shards that lose their only holder", () => {
   });
 });
 
-it("a member that runs in another region than the agreed one speaks against an upgrade, whichever release is asked", () => {
+it("a member that runs in another region than the agreed one is an obstacle to an upgrade", () => {
   const said = [expect.stringContaining('n1 has node.region = "us", but the cluster has it in eu')];
   const agreed = { id: "n1", region: "eu" };
-  expect(misplacedOf([agreed], [{ id: "n1", region: "us" }])).toEqual(said);
-  expect(misplacedOf([{ ...agreed, configuredRegion: "us" }], [agreed])).toEqual(said);
-  expect(misplacedOf([agreed], [agreed])).toEqual([]);
+  expect(misplacedOf([{ ...agreed, configuredRegion: "us" }])).toEqual(said);
+  expect(misplacedOf([agreed])).toEqual([]);
+});
+
+it("a rolling upgrade is refused below the base level, with the way to get there", () => {
+  const why = (featureLevel: number, knownToAll: number) => whyNotRolling({ featureLevel, knownToAll, obstacles: [] });
+  expect(why(5, 5)).toContain("stop all nodes");
+  expect(why(5, 6)).toContain("`starling upgrade finalize` first");
+  expect(why(6, 6)).toBeNull();
 });
 
 it.each([

@@ -10,7 +10,7 @@ import {
   lifeByDots,
 } from "../../crdt/old-formats/dot-expiry.ts";
 import { NEVER, phaseAt } from "../../crdt/phases.ts";
-import type { Cell, Row } from "../../crdt/row.ts";
+import type { Row } from "../../crdt/row.ts";
 import { type LifeWish, replacesRecord } from "../../crdt/ttl-wish.ts";
 import type { RecordPlan } from "../../crdt/ttl-write.ts";
 import { type BackOp, type Op, planWrite, type Seen } from "../../crdt/write.ts";
@@ -31,8 +31,7 @@ export function planByDots(
   ttl: LifeWish,
 ): RecordPlan {
   const lifetime = lifeByDots(row);
-  if (!lifetime && ttl.endMs === undefined && ttl.firstEndMs === undefined)
-    return planWrite(row, ops, seen, actor);
+  if (!lifetime && ttl.endMs === undefined && ttl.firstEndMs === undefined) return planWrite(row, ops, seen, actor);
   const values = lifetime ? phaseAt(lifetime, ttl.nowMs).row : row;
   const expired = lifetime ? classifyExpired(lifetime, values, ttl) : NOTHING_EXPIRED;
   const known = seen === "blind" || !lifetime ? seen : withoutDots(seen, endDots(lifetime));
@@ -43,8 +42,7 @@ export function planByDots(
   const waiting = expired.waiting.filter((dot) => !removed.has(dotKey(dot)));
   const left = [...values.cells.values()].map(({ dot }) => dot).filter((dot) => !removed.has(dotKey(dot)));
   const begins = values.cells.size === 0 || (!ttl.goesOn && ops.some(replacesRecord));
-  const covering = known === "blind" || !lifetime ? known : [...known, ...sumsToExtend(lifetime, values, ttl)];
-  const end = nextEnd({ life: lifetime, nowMs: ttl.nowMs, left, adds, seen: covering, begins }, ttl);
+  const end = nextEnd({ life: lifetime, nowMs: ttl.nowMs, left, adds, seen: known, begins }, ttl);
   const added: Add[] = end ? [endCell(end.atMs, end.covers, adds.length)] : [];
   const isInExpiredSet = lifetime === null || areInExpiredSets(lifetime, waiting);
   const addsExpiredSet = waiting.length > 0 && adds.length + added.length > 0 && (end !== null || !isInExpiredSet);
@@ -59,13 +57,6 @@ export function planByDots(
 
 function areInExpiredSets({ marks: expiredSets }: DotLife, dots: readonly Dot[]): boolean {
   return dots.every((dot) => expiredSets.some(({ has }) => has(dot)));
-}
-
-/** The sums with the writer's own increments that would expire before the expiry that the write sets. */
-function sumsToExtend({ untilMs }: DotLife, { cells }: Row, { endMs, hasOwnCounts }: LifeWish): Dot[] {
-  if (!hasOwnCounts || endMs === undefined) return [];
-  const endsSooner = ({ dot }: Cell): boolean => untilMs(dot) < (endMs ?? Number.POSITIVE_INFINITY);
-  return [...cells.values()].filter((cell) => hasOwnCounts(cell) && endsSooner(cell)).map(({ dot }) => dot);
 }
 
 function endDots({ ends, marks: expiredSets }: DotLife): Dot[] {

@@ -2,15 +2,7 @@
 
 import { describe, expect, it } from "vitest";
 import { amountIn } from "../../crdt/exact-removal.ts";
-import {
-  bounded,
-  boundedIn,
-  type Cell,
-  countersToMerge,
-  dotKey,
-  type Row,
-  takenBy,
-} from "../../crdt/index.ts";
+import { bounded, boundedIn, type Cell, countersToMerge, dotKey, type Row, takenBy } from "../../crdt/index.ts";
 import { NEVER } from "../../crdt/phases.ts";
 import { EMPTY_TOMBSTONE } from "../../crdt/tombstone.ts";
 import { present } from "../../src/kernel/assert.ts";

@@ -1,4 +1,3 @@
-import { BASE_LEVEL, LEVEL_KNOWN } from "../../src/kernel/features.ts";
 import { execFileSync, spawn } from "node:child_process";
 import { createHash } from "node:crypto";
 import { once } from "node:events";
@@ -13,6 +12,7 @@ import { makeProgram } from "../../src/cli/program.ts";
 import { connect } from "../../src/client/index.ts";
 import { openOffline } from "../../src/client/offline/index.ts";
 import { openSqlite } from "../../src/client/offline/sqlite/index.ts";
+import { BASE_LEVEL, LEVEL_KNOWN } from "../../src/kernel/features.ts";
 import { ANSWER_MS, freePorts, json, MAIN, until } from "./cluster.ts";
 import { type DevCluster, freeBase, startDev } from "./dev-cluster.ts";
 import { RELEASES } from "./released/releases.ts";

@@ -117,7 +117,9 @@ afterAll(async () => {
   await cluster.stopAll();
 });
 
-test("a cluster is upgraded under load, goes back, loses no write, and can be finalized", { timeout: TEST_MS }, async ({ skip }) => {
+test("a cluster is upgraded under load, goes back, loses no write, and can be finalized", { timeout: TEST_MS }, async ({
+  skip,
+}) => {
   const why = whyNotBuildable(NEWEST_RELEASE);
   if (why !== null) skip(`no upgrade from ${NEWEST_RELEASE} is tried: ${why}`);
   const released = await earlierRelease(NEWEST_RELEASE);
@@ -143,8 +145,13 @@ test("a cluster is upgraded under load, goes back, loses no write, and can be fi
   for (const main of [MAIN, released, MAIN]) {
     installer.main = main;
     const run = await starlingProcess(env, ["upgrade", "run", "--with", await installer.command(), "--pause", "200ms"]);
-    expect(run, run.stderr).toMatchObject({ code: 0, stderr: expect.stringMatching(/eu\d is the only holder of solo\.\d/) });
-    expect(run.stdout).toContain(main === MAIN ? "`starling upgrade finalize` raises the cluster" : "nothing to finalize");
+    expect(run, run.stderr).toMatchObject({
+      code: 0,
+      stderr: expect.stringMatching(/eu\d is the only holder of solo\.\d/),
+    });
+    expect(run.stdout).toContain(
+      main === MAIN ? "`starling upgrade finalize` raises the cluster" : "nothing to finalize",
+    );
     await cluster.kill(follower.id, "SIGTERM");
     await cluster.start(follower.id);
     expect(cluster.living.map(({ process }) => process?.spawnargs[1])).toEqual(new Array(SIZE + 1).fill(main));

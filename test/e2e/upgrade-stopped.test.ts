@@ -44,7 +44,14 @@ class Nodes {
       await this.kill(...NODES);
       rmSync(this.#folder, { recursive: true, force: true });
     });
-    const dev = await startDev(process.execPath, [main, "dev", "--data", this.#folder, "--ports", `${await freeBase()}`]);
+    const dev = await startDev(process.execPath, [
+      main,
+      "dev",
+      "--data",
+      this.#folder,
+      "--ports",
+      `${await freeBase()}`,
+    ]);
     this.#urls = dev.urls;
     dev.child.kill("SIGTERM");
     await dev.ended;
@@ -122,7 +129,10 @@ async function writeApart(nodes: Nodes, level: number): Promise<Record<string, u
   ];
   for (const node of NODES) await nodes.ok(node, "/v1/dev/network", json("PUT", { cut }));
   await nodes.ok("us", "/v1/kv/b/gone", { method: "DELETE" });
-  for (const [node, ttl] of [["eu", "2h"], ["us", "3h"]] as const) {
+  for (const [node, ttl] of [
+    ["eu", "2h"],
+    ["us", "3h"],
+  ] as const) {
     await nodes.ok(node, `/v1/kv/b/${node}`, json("PUT", node));
     await nodes.ok(node, "/v1/kv/b/both", json("PUT", node));
     await nodes.ok(node, "/v1/ops/b/visits", op({ op: "increment", by: 1 }));
@@ -144,7 +154,9 @@ async function expectValues(nodes: Nodes, at: readonly Node[], expected: Record<
       const { status, text } = await nodes.ask(node, `/v1/kv/${key}`);
       return [key, status === 404 ? null : JSON.parse(text)];
     };
-    await expect.poll(async () => Object.fromEntries(await Promise.all(Object.keys(expected).map(read)))).toEqual(expected);
+    await expect
+      .poll(async () => Object.fromEntries(await Promise.all(Object.keys(expected).map(read))))
+      .toEqual(expected);
     const { conflicts } = JSON.parse((await nodes.ok(node, "/v1/conflicts?bucket=b")).text);
     expect(conflicts.map(({ key }: { key: string }) => key)).toEqual(["both"]);
   }
@@ -162,45 +174,52 @@ async function expectToWaitFor(nodes: Nodes, old: Node, at: readonly Node[]): Pr
   }
 }
 
-test.for(RELEASES)("the unsent writes of $commit merge, also if a node is killed during the opening", async ({ commit, level }, { skip }) => {
-  const why = whyNotBuildable(commit);
-  if (why !== null) skip(`no upgrade from ${commit} is tried: ${why}`);
-  const released = await earlierRelease(commit);
-  const nodes = new Nodes();
-  await nodes.create(released);
-  const expected = await writeApart(nodes, level);
-  await nodes.kill(...NODES);
+test.for(RELEASES)(
+  "the unsent writes of $commit merge, also if a node is killed during the opening",
+  async ({ commit, level }, { skip }) => {
+    const why = whyNotBuildable(commit);
+    if (why !== null) skip(`no upgrade from ${commit} is tried: ${why}`);
+    const released = await earlierRelease(commit);
+    const nodes = new Nodes();
+    await nodes.create(released);
+    const expected = await writeApart(nodes, level);
+    await nodes.kill(...NODES);
 
-  await Promise.all([nodes.start(MAIN, "eu", "us"), nodes.start(released, "ap")]);
-  if (level < BASE_LEVEL) {
-    await expectToWaitFor(nodes, "ap", ["eu", "us"]);
-    const run = await starlingWith({ STARLING_NODE: nodes.url("ap") }, ["upgrade", "run", "--with", "true"], ANSWER_MS);
-    expect(run).toMatchObject({ code: 1, stderr: expect.stringContaining("stop all nodes") });
-    expect((await nodes.ask("ap", "/v1/kv/b/us")).status).not.toBe(200);
-  }
-  await nodes.kill("ap");
-  await nodes.start(MAIN, "ap");
-  // `us` is the only node with some of the writes.
-  await until("the cluster opens", async () => (await nodes.level("us")) === BASE_LEVEL, ANSWER_MS);
-  await nodes.kill("us");
-  await nodes.start(MAIN, "us");
-  await expectValues(nodes, NODES, expected);
+    await Promise.all([nodes.start(MAIN, "eu", "us"), nodes.start(released, "ap")]);
+    if (level < BASE_LEVEL) {
+      await expectToWaitFor(nodes, "ap", ["eu", "us"]);
+      const run = await starlingWith(
+        { STARLING_NODE: nodes.url("ap") },
+        ["upgrade", "run", "--with", "true"],
+        ANSWER_MS,
+      );
+      expect(run).toMatchObject({ code: 1, stderr: expect.stringContaining("stop all nodes") });
+      expect((await nodes.ask("ap", "/v1/kv/b/us")).status).not.toBe(200);
+    }
+    await nodes.kill("ap");
+    await nodes.start(MAIN, "ap");
+    // `us` is the only node with some of the writes.
+    await until("the cluster opens", async () => (await nodes.level("us")) === BASE_LEVEL, ANSWER_MS);
+    await nodes.kill("us");
+    await nodes.start(MAIN, "us");
+    await expectValues(nodes, NODES, expected);
 
-  if (level >= 2) {
-    const expires = Date.parse((await nodes.ok("eu", "/v1/kv/b/session")).headers.get("starling-expires") ?? "");
-    expect(Math.round((expires - Date.now()) / HOUR_MS)).toBe(3);
-    // The receipts of the old release still answer retries.
-    await nodes.ok("ap", "/v1/ops/b/visits?w=all", VISIT);
-    await nodes.ok("ap", "/v1/ops/b/stock?w=all", SALE);
-  }
-  if (level >= 3)
-    await expect
-      .poll(async () => JSON.parse((await nodes.ask("eu", "/v1/buckets/moving/move")).text))
-      .toMatchObject({ to: "near", state: "done" });
-  await nodes.untilOk("eu", "/cluster/upgrade/finalize", json("POST", { level: LEVEL_KNOWN }));
-  for (const node of NODES) await expect.poll(() => nodes.level(node)).toBe(LEVEL_KNOWN);
-  await expectValues(nodes, NODES, expected);
-});
+    if (level >= 2) {
+      const expires = Date.parse((await nodes.ok("eu", "/v1/kv/b/session")).headers.get("starling-expires") ?? "");
+      expect(Math.round((expires - Date.now()) / HOUR_MS)).toBe(3);
+      // The receipts of the old release still answer retries.
+      await nodes.ok("ap", "/v1/ops/b/visits?w=all", VISIT);
+      await nodes.ok("ap", "/v1/ops/b/stock?w=all", SALE);
+    }
+    if (level >= 3)
+      await expect
+        .poll(async () => JSON.parse((await nodes.ask("eu", "/v1/buckets/moving/move")).text))
+        .toMatchObject({ to: "near", state: "done" });
+    await nodes.untilOk("eu", "/cluster/upgrade/finalize", json("POST", { level: LEVEL_KNOWN }));
+    for (const node of NODES) await expect.poll(() => nodes.level(node)).toBe(LEVEL_KNOWN);
+    await expectValues(nodes, NODES, expected);
+  },
+);
 
 test("a cluster opens once its lost member is removed", async ({ skip }) => {
   const why = whyNotBuildable("3cde86f");
@@ -212,6 +231,8 @@ test("a cluster opens once its lost member is removed", async ({ skip }) => {
   await nodes.start(MAIN, "eu", "us");
   await expectToWaitFor(nodes, "ap", ["eu", "us"]);
   const remove = ["cluster", "remove", "ap", "--cluster", "dev"];
-  await expect.poll(() => starlingWith({ STARLING_NODE: nodes.url("eu") }, remove, ANSWER_MS), { interval: 1_000 }).toMatchObject({ code: 0 });
+  await expect
+    .poll(() => starlingWith({ STARLING_NODE: nodes.url("eu") }, remove, ANSWER_MS), { interval: 1_000 })
+    .toMatchObject({ code: 0 });
   await expectValues(nodes, ["eu", "us"], expected);
 });

@@ -64,10 +64,7 @@ class Place {
 
   /** Returns how many entries that took. */
   take(from: Place, plan = planInstead): number {
-    const values = valuesToCarry(
-      { row: from.#copy, parts: from.parts, doubled: [], ended: new Set() },
-      this.#actor,
-    );
+    const values = valuesToCarry({ row: from.#copy, parts: from.parts, doubled: [], ended: new Set() }, this.#actor);
     const steps = plan({ row: this.#copy, parts: this.parts, next: this.#next }, values);
     for (const step of steps) this.#apply(step);
     return steps.length;

@@ -92,10 +92,7 @@ describe("a row that a disk kept in an old version", () => {
       const vector = pipeline.partition(partition).state.vector.encode();
       const sound = [leaf + 1];
       const link = { request: async () => ({ vector, sound, rows }) } as unknown as Link;
-      await repair.compareLeaves({ node: parseNodeId("us"), bulk: async () => link }, partition, [
-        leaf,
-        ...sound,
-      ]);
+      await repair.compareLeaves({ node: parseNodeId("us"), bulk: async () => link }, partition, [leaf, ...sound]);
       expect((await pipeline.rows.read(KEY))?.cells.size).toBe(0);
     });
   });

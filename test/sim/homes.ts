@@ -70,19 +70,6 @@ export async function setHome(c: SimCluster, home: string, settings: unknown): P
   await settled(c);
 }
 
-/** Makes a home of one shard as an earlier version did, which let a prefix take the bucket of a gateway. */
-export async function setHomeUnchecked(c: SimCluster, region: string, prefix: string): Promise<void> {
-  const node = present(
-    running(c).find((name) => c.member(name).spec.region === region),
-    "a node of the region runs",
-  );
-  const regions = [{ region, copies: 1 }];
-  const settings: HomeSettings = { buckets: [prefix], regions, shards: 1, outside: "send-on", together: null };
-  const said = { by: "tester", reason: null, ifVersion: null };
-  await proposeAt(c, node, { kind: "set-home", home: region, settings, holders: [[node]], ...said }, 20_000);
-  await settled(c);
-}
-
 /** Makes a home as nodes did below feature level 4: the secret hash chooses its shards. */
 export async function setSecretHome(c: SimCluster, home: string, settings: HomeSettings): Promise<void> {
   const holders = initialPlacement(newestState(c), settings);

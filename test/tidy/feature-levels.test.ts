@@ -20,7 +20,8 @@ const bypassesTable = (line: string): boolean => BYPASSES.some((pattern) => patt
 
 it("only the tables of features compare a feature level with a number", () => {
   const product = readTree().filter(
-    ({ path }) => /^(?:src|crdt|gossip)\/.*\.tsx?$/.test(path) && !path.endsWith(".test-kit.ts") && !TABLES.includes(path),
+    ({ path }) =>
+      /^(?:src|crdt|gossip)\/.*\.tsx?$/.test(path) && !path.endsWith(".test-kit.ts") && !TABLES.includes(path),
   );
   const found = product.flatMap(({ path, text }) =>
     codeOnly(text)

@@ -22,7 +22,9 @@ export class Gateways {
       ["services", this.services],
       ["s3", new ObjectStore({ ...parts, bodies: parts.db.bodies })],
     ]);
-    this.#handlers = new Map([...this.#all].flatMap(([name, { answerOthers }]) => (answerOthers ? [[name, answerOthers]] : [])));
+    this.#handlers = new Map(
+      [...this.#all].flatMap(([name, { answerOthers }]) => (answerOthers ? [[name, answerOthers]] : [])),
+    );
     this.#openRedis = serveRedis(parts);
   }
 

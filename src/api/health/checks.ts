@@ -103,7 +103,15 @@ export function conditionOf(api: CheckDeps & { readonly load: LoadSampler }): He
   });
   const ready = status.ready && status.failed === undefined;
   const { disk, behindEntries, digest } = status;
-  const report = { ready, checks, disk: disk.level, behindEntries, load: api.load.now(status), digest, audit: api.audit.head };
+  const report = {
+    ready,
+    checks,
+    disk: disk.level,
+    behindEntries,
+    load: api.load.now(status),
+    digest,
+    audit: api.audit.head,
+  };
   const detours = detoursOf(api.replica.owners, status.peers);
   return detours.length === 0 ? report : { ...report, detours };
 }

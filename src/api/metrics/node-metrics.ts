@@ -127,10 +127,7 @@ export const NODE_METRICS: Metrics = {
     "Runs of nodes in the longest version vector. Each run that writes adds one permanently.",
     ({ vectors }) => vectors.runs,
   ),
-  starling_vector_bytes: gauge(
-    "Size of the version vectors in their long form.",
-    ({ vectors }) => vectors.bytes,
-  ),
+  starling_vector_bytes: gauge("Size of the version vectors in their long form.", ({ vectors }) => vectors.bytes),
 
   // ---- disk
   starling_data_bytes: gauge("Size of the data's file, log included.", ({ sizes }) => sizes.dataBytes),

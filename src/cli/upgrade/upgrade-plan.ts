@@ -1,5 +1,5 @@
-import { BASE_LEVEL, isBelowBaseLevel } from "../../kernel/features.ts";
 import type { ResponseOf } from "../../api/http/response-types.ts";
+import { BASE_LEVEL, isBelowBaseLevel } from "../../kernel/features.ts";
 import type { NodeClient } from "../framework/http-client.ts";
 import type { NodeView } from "../framework/node-discovery.ts";
 
@@ -96,10 +96,9 @@ export function levelsAt(client: NodeClient): Promise<UpgradeResponse> {
 /** Why this cluster can't be upgraded one node at a time; null if it can. */
 export function whyNotRolling(levels: Levels): string | null {
   if (!isBelowBaseLevel(levels)) return null;
-  const remedy =
-    isBelowBaseLevel({ featureLevel: levels.knownToAll })
-      ? "stop all nodes, and start the new release on each (docs/operate/upgrade.md)"
-      : "run `starling upgrade finalize` first";
+  const remedy = isBelowBaseLevel({ featureLevel: levels.knownToAll })
+    ? "stop all nodes, and start the new release on each (docs/operate/upgrade.md)"
+    : "run `starling upgrade finalize` first";
   return `the cluster is at feature level ${levels.featureLevel}, and a rolling upgrade needs level ${BASE_LEVEL}: ${remedy}`;
 }
 

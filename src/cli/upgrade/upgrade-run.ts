@@ -10,7 +10,20 @@ import { type NodeView, nodeViews, roleText } from "../framework/node-discovery.
 import { formatSpan } from "../output/format.ts";
 import { orPartial } from "../output/unfinished.ts";
 import { writeHeaders } from "../records/write-options.ts";
-import { levelsAt, levelsText, mayFinalize, misplacedOf, type Outage, outagesOf, outageText, type Plan, planOf, type ShardHolders, type UpgradeResponse, whyNotRolling } from "./upgrade-plan.ts";
+import {
+  levelsAt,
+  levelsText,
+  mayFinalize,
+  misplacedOf,
+  type Outage,
+  outagesOf,
+  outageText,
+  type Plan,
+  planOf,
+  type ShardHolders,
+  type UpgradeResponse,
+  whyNotRolling,
+} from "./upgrade-plan.ts";
 
 interface RunOptions {
   readonly with: string;

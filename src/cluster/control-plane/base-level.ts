@@ -38,7 +38,10 @@ export async function raiseToBaseLevel(
   if (state === null || !isBelowBaseLevel(state) || behind(state, BASE_LEVEL).length > 0) return;
   const reason = "all members support this level";
   try {
-    await propose({ kind: "finalize", featureLevel: BASE_LEVEL, by: self, reason, ifVersion: null }, PROPOSAL_TIMEOUT_MS);
+    await propose(
+      { kind: "finalize", featureLevel: BASE_LEVEL, by: self, reason, ifVersion: null },
+      PROPOSAL_TIMEOUT_MS,
+    );
   } catch (error) {
     // The next tick tries again.
     if (!(error instanceof RaftRefusal || error instanceof OutcomeUnknown)) throw error;

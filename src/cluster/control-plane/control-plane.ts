@@ -1,5 +1,3 @@
-import { isBelowBaseLevel } from "../../kernel/features.ts";
-import { raiseToBaseLevel, whyClosed } from "./base-level.ts";
 import type { Result } from "../../core/metadata/apply.ts";
 import { encodeCommand } from "../../core/metadata/codec.ts";
 import { type Command, commandSchema, levelNeeded } from "../../core/metadata/commands.ts";
@@ -11,6 +9,7 @@ import { ControlMachine } from "../../core/metadata/state-machine.ts";
 import type { WatchFeed } from "../../core/metadata/watch-feed.ts";
 import { InputError, present } from "../../kernel/assert.ts";
 import { EMPTY_BYTES, toHex } from "../../kernel/bytes.ts";
+import { isBelowBaseLevel } from "../../kernel/features.ts";
 import { PeriodicTask } from "../../runtime/async/periodic-task.ts";
 import type { Env } from "../../runtime/env/env.ts";
 import type { Hello } from "../../runtime/transport/frames.ts";
@@ -24,6 +23,7 @@ import type { RaftStatus } from "../raft-driver/status.ts";
 import { ActorRetirementProposer } from "./actor-retirement.ts";
 import type { CommandRequest, PlaneApi, PlaneMeasurements } from "./api.ts";
 import { AutopilotRunner } from "./autopilot-runner.ts";
+import { raiseToBaseLevel, whyClosed } from "./base-level.ts";
 import { ConfigDrift } from "./config-drift.ts";
 import { leaderAmong, type StateTag, tagOf, tagsOf } from "./gossip-tags.ts";
 import { GroupCompleteness } from "./group-completeness.ts";
@@ -241,7 +241,8 @@ export class ControlPlane implements PlaneApi {
     const { env, peerListener, config } = this.#options;
     peerListener.whyRefused = (caller) =>
       (NEEDS_NO_DATA.includes(caller.traffic) ? null : whyClosed(this.state)) ??
-      whyFenced(this.state, caller) ?? (config.tls ? whyNoData(this.state, caller, env.clock.wallMs()) : null);
+      whyFenced(this.state, caller) ??
+      (config.tls ? whyNoData(this.state, caller, env.clock.wallMs()) : null);
     return new RaftLinks({
       env,
       hello: peerListener.ownHello,
@@ -341,7 +342,13 @@ export class ControlPlane implements PlaneApi {
   }
 
   get waitsFor(): string | null {
-    return this.#configDrift.why ?? this.#membership.why ?? whyClosed(this.state) ?? this.#lifecycle.why ?? this.#ownership.why;
+    return (
+      this.#configDrift.why ??
+      this.#membership.why ??
+      whyClosed(this.state) ??
+      this.#lifecycle.why ??
+      this.#ownership.why
+    );
   }
 
   acceptLoss(isDryRun: boolean): ReturnType<PlaneApi["acceptLoss"]> {

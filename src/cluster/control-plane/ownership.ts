@@ -1,4 +1,3 @@
-import { whyClosed } from "./base-level.ts";
 import { type ControlState, ownersOf } from "../../core/metadata/state.ts";
 import { present } from "../../kernel/assert.ts";
 import { type NodeId, parseNodeId, parseRegion } from "../../kernel/ids.ts";
@@ -6,6 +5,7 @@ import type { Owner } from "../../replica/types/replica-set.ts";
 import type { ClusterConfig } from "../../runtime/config/types.ts";
 import { type Address, parseAddress } from "../../runtime/env/env.ts";
 import type { StoreLoss } from "./api.ts";
+import { whyClosed } from "./base-level.ts";
 import type { PlaneOptions } from "./options.ts";
 import { RefillSources } from "./refill-sources.ts";
 import { keptIn } from "./state-cache.ts";
@@ -79,7 +79,10 @@ export class Ownership {
     const loss = this.#wasLostEverywhere ? LOST_EVERYWHERE : LOST;
     owners.whyClosed = whyClosed(state);
     owners.notServing =
-      this.#contradiction() ?? owners.whyClosed ?? whyNotServing(state, config.node.id, config.cluster) ?? (this.#isLost ? loss : null);
+      this.#contradiction() ??
+      owners.whyClosed ??
+      whyNotServing(state, config.node.id, config.cluster) ??
+      (this.#isLost ? loss : null);
   }
 
   /** Called with the first state that this data directory receives. If that state records a Raft log for this node, the node had a log and

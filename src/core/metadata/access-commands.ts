@@ -1,7 +1,7 @@
-import { hadRule } from "./old-levels.ts";
 import { utf8 } from "../../kernel/bytes.ts";
 import type { CommandOf } from "./commands.ts";
 import { ISSUERS_MAX, lastIssuerRefusal } from "./issuers.ts";
+import { hadRule } from "./old-levels.ts";
 import { refuse } from "./refusals.ts";
 import { type AccessRole, MAX, TOKEN_LIFE_MS_MAX } from "./schemas.ts";
 import { dropped, put, putOfMany } from "./setting-commands.ts";

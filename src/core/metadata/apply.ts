@@ -1,4 +1,3 @@
-import { hadRule } from "./old-levels.ts";
 import { assert } from "../../kernel/assert.ts";
 import { ACCESS_COMMANDS, versionOfRole } from "./access-commands.ts";
 import { exactRightRefusal } from "./bucket-rights.ts";
@@ -9,6 +8,7 @@ import { changeHolders, reportHolder } from "./holder-commands.ts";
 import { setHome, setRouting } from "./home-commands.ts";
 import { bootstrapState, endRuns, MEMBER_COMMANDS } from "./member-commands.ts";
 import { changeMove, moveBucket, reportMove } from "./move-commands.ts";
+import { hadRule } from "./old-levels.ts";
 import { rebalance } from "./rebalance-commands.ts";
 import { setSchema } from "./record-schema-commands.ts";
 import { presentSchema } from "./record-schemas.ts";

@@ -7,7 +7,42 @@ import { issuerSchema } from "./issuers.ts";
 import { PINS_AT_ONCE } from "./moves.ts";
 import { causeSchema, orderSchema } from "./rebalancing.ts";
 import { schemaText } from "./record-schemas.ts";
-import { accessRoleSchema, addressesSchema, apiTokenSchema, author, autopilotSchema, bucketKeySchema, bucketName, bucketSettingsSchema, certificateSchema, clusterSchema, commandId, count, endedRunsSchema, featureLevel, founderSchema, grantSchema, instance, joinTokenSchema, keyPrefix, keyReferenceSchema, limited, limitsSchema, MAX, minOwners, name, newMemberSchema, partitionBits, policySchema, protocolSchema, reasonText, requestId, securitySchema, timeMs, tokenId } from "./schemas.ts";
+import {
+  accessRoleSchema,
+  addressesSchema,
+  apiTokenSchema,
+  author,
+  autopilotSchema,
+  bucketKeySchema,
+  bucketName,
+  bucketSettingsSchema,
+  certificateSchema,
+  clusterSchema,
+  commandId,
+  count,
+  endedRunsSchema,
+  featureLevel,
+  founderSchema,
+  grantSchema,
+  instance,
+  joinTokenSchema,
+  keyPrefix,
+  keyReferenceSchema,
+  limited,
+  limitsSchema,
+  MAX,
+  minOwners,
+  name,
+  newMemberSchema,
+  partitionBits,
+  policySchema,
+  protocolSchema,
+  reasonText,
+  requestId,
+  securitySchema,
+  timeMs,
+  tokenId,
+} from "./schemas.ts";
 import { tableName, tableSchema } from "./tables.ts";
 import { textName, textSchema } from "./texts.ts";
 

@@ -1,8 +1,8 @@
-import { hadRule } from "./old-levels.ts";
 import type { CommandOf } from "./commands.ts";
 import { withoutExemption } from "./default-key-commands.ts";
 import { DROPPED_KEYS_MAX } from "./dropped-keys.ts";
 import { DROPS_MAX, dropOf, ENDED_DROPS_MAX } from "./drops.ts";
+import { hadRule } from "./old-levels.ts";
 import { refuse } from "./refusals.ts";
 import { type ControlState, sorted } from "./state.ts";
 

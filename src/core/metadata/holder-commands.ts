@@ -1,8 +1,17 @@
-import { hadRule } from "./old-levels.ts";
 import { compareText } from "../../kernel/bytes.ts";
 import type { CommandOf } from "./commands.ts";
 import { nameOfHome } from "./generations.ts";
-import { formerSince, type Holders, type Home, isInside, nodesOf, SHARDS_OF_NODE_MAX, shardsByNode, FORMER_HOLDERS_MAX } from "./homes.ts";
+import {
+  FORMER_HOLDERS_MAX,
+  formerSince,
+  type Holders,
+  type Home,
+  isInside,
+  nodesOf,
+  SHARDS_OF_NODE_MAX,
+  shardsByNode,
+} from "./homes.ts";
+import { hadRule } from "./old-levels.ts";
 import { withNewcomer, withoutAsked, withoutNewcomers } from "./rebalance-commands.ts";
 import { isPlacing } from "./rebalancing.ts";
 import { refuse } from "./refusals.ts";

@@ -1,4 +1,3 @@
-import { hadRule } from "./old-levels.ts";
 import { compareText } from "../../kernel/bytes.ts";
 import type { CommandOf } from "./commands.ts";
 import { nameOfHome } from "./generations.ts";
@@ -15,6 +14,7 @@ import {
   SHARDS_MAX,
   SHORT_SHARD_NUMBER_MAX,
 } from "./homes.ts";
+import { hadRule } from "./old-levels.ts";
 import { refuse } from "./refusals.ts";
 import { generationsOf, homeNamed, reshardingOf } from "./resharding.ts";
 import type { BucketKey } from "./schemas.ts";

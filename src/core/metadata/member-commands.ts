@@ -1,9 +1,9 @@
-import { hadRule } from "./old-levels.ts";
 import { present } from "../../kernel/assert.ts";
 import { compareText, fromHex } from "../../kernel/bytes.ts";
 import { equalMacs } from "../../kernel/mac.ts";
 import type { CommandOf } from "./commands.ts";
 import { withoutNode } from "./holder-commands.ts";
+import { hadRule } from "./old-levels.ts";
 import { withNewcomer } from "./rebalance-commands.ts";
 import { Refusal, refuse } from "./refusals.ts";
 import { type Departure, obstaclesTo } from "./removal-checks.ts";

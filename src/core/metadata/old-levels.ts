@@ -28,6 +28,9 @@ export function hadRule({ featureLevel }: AtLevel, rule: keyof typeof LEVEL_OF_R
 
 /** Since when the counters of a restored cluster can have folded; undefined if they always could. A restore raises the
  *  level, as `finalize` does. */
-export function foldsSinceRestore(backup: AtLevel & { readonly foldsSinceMs?: number }, nowMs: number): number | undefined {
+export function foldsSinceRestore(
+  backup: AtLevel & { readonly foldsSinceMs?: number },
+  nowMs: number,
+): number | undefined {
   return backup.foldsSinceMs ?? (hadRule(backup, "folds") ? undefined : Math.floor(nowMs));
 }

@@ -1,4 +1,3 @@
-import { hadRule } from "./old-levels.ts";
 import { utf8Length } from "../../kernel/bytes.ts";
 import type { CommandOf } from "./commands.ts";
 import { hasDerivedKey, isEncrypted } from "./default-key.ts";
@@ -6,6 +5,7 @@ import { setDefaultKey } from "./default-key-commands.ts";
 import { mustNotBeDropping } from "./drop-commands.ts";
 import { hasPlace, isExpired, withPlace } from "./dropped-keys.ts";
 import { homeOf } from "./homes.ts";
+import { hadRule } from "./old-levels.ts";
 import { refuse, type Slug } from "./refusals.ts";
 import { type BucketPolicy, MANY_BYTES_MAX, MANY_MAX, MAX, type SetPolicy } from "./schemas.ts";
 import { type ControlState, placeOfPolicy, sorted } from "./state.ts";

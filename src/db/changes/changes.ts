@@ -8,7 +8,16 @@ import { checkBucket } from "../keys.ts";
 import type { LocalShard } from "../local-shard.ts";
 import { marksOf } from "../records/device-marks.ts";
 import type { Router } from "../router/router.ts";
-import { type FeedCheckpoint, feedToken, hasSameRanges, isHomeToken, openCoverage, openFeedToken, openHomeToken, scopeFor } from "../tokens/feed-token.ts";
+import {
+  type FeedCheckpoint,
+  feedToken,
+  hasSameRanges,
+  isHomeToken,
+  openCoverage,
+  openFeedToken,
+  openHomeToken,
+  scopeFor,
+} from "../tokens/feed-token.ts";
 import { toJson } from "../values/json.ts";
 import { Feed, type FeedChunk, type FeedOptions, type FeedStart, isEmpty } from "./feed.ts";
 import { ANEW, EARLY, type Form, type Texts } from "./feed-forms.ts";
@@ -123,7 +132,10 @@ async function resolveStart({ replica }: LocalShard, { start, beforeSnapshot }: 
   return seen ? { from: { reached: { ...reached, seen }, policies } } : { from: "snapshot", beforeSnapshot: reached };
 }
 
-function makeTexts({ tokens, replica }: LocalShard, { scope, form, since }: Subscription): (chunk: FeedChunk) => string {
+function makeTexts(
+  { tokens, replica }: LocalShard,
+  { scope, form, since }: Subscription,
+): (chunk: FeedChunk) => string {
   let isFirst = since === null;
   // Once a token is too long, keep using shorter ones: vectors seldom shrink, and testing whether they fit costs as much as a token.
   let detail = 0;

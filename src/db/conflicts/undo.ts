@@ -217,10 +217,7 @@ async function restoringWrites(
     else cellsByExpiry.set(untilMs, [cell]);
   }
   // If a later write has replaced the resolution, the restored values are the newest ones.
-  const policy =
-    replaced.length > 0
-      ? local.policies.of(read.bucket, read.key)
-      : undefined;
+  const policy = replaced.length > 0 ? local.policies.of(read.bucket, read.key) : undefined;
   const [documents, others]: [RestoringWrite[], RestoringWrite[]] = [[], []];
   for (const [untilMs, cells] of cellsByExpiry) {
     const life = { life: untilMs === undefined ? null : { untilMs }, repeats: cells };

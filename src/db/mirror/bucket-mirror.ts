@@ -17,13 +17,7 @@ import type { Pass, Sink, Source } from "./source.ts";
 // nothing to this node's disk. Callers check rights.
 
 /** Errors that end when a move or a failover has finished. They are retried here, because clients of other protocols wouldn't retry. */
-const TRANSIENT: readonly string[] = [
-  "moved",
-  "bucket-closed",
-  "no-holder",
-  "not-serving",
-  "store-closed",
-];
+const TRANSIENT: readonly string[] = ["moved", "bucket-closed", "no-holder", "not-serving", "store-closed"];
 const RETRY_TIMEOUT_MS = 8_000;
 const RETRY_MS = 200;
 const RELOAD_MS = 1_000;

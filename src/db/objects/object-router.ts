@@ -106,8 +106,7 @@ export class ObjectRouter {
   async atAll<O>(op: ShardOp<null, O>): Promise<O[]> {
     const router = this.#router;
     const { state } = router.everywhere.plane;
-    if (!state?.homes.size)
-      return [await router.one(EVERYWHERE, op, contextOf(null), null)];
+    if (!state?.homes.size) return [await router.one(EVERYWHERE, op, contextOf(null), null)];
     return whileUnmoved(router, (now) => {
       const leftOut = homesLeftOut(router, now);
       const shards = [EVERYWHERE, ...allShards(now).filter(({ home }) => !leftOut.includes(nameOfHome(home)))];

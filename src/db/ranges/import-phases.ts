@@ -16,11 +16,7 @@ interface Phase {
 }
 
 /** Reads a line of an import, without the values that have expired. Throws InputError. */
-export function recordAt(
-  line: unknown,
-  policies: Pick<Policies, "of">,
-  nowMs: number,
-): ImportedRecord {
+export function recordAt(line: unknown, policies: Pick<Policies, "of">, nowMs: number): ImportedRecord {
   if (!isObject(line) || !hasPhases(line)) return recordFrom(withValuesMarked(line), policies);
   const { bucket, key, ttl, expires } = line;
   const common = Object.fromEntries(
@@ -49,10 +45,7 @@ function hasPhases(line: JsonObject): boolean {
 }
 
 /** The values that expire with the first value replace the stored record. The others are written as its siblings. */
-function withLifetimes(
-  { record, life: firstLifetime }: Phase,
-  phases: readonly Phase[],
-): ImportedRecord {
+function withLifetimes({ record, life: firstLifetime }: Phase, phases: readonly Phase[]): ImportedRecord {
   const lifetimeByName = new Map<string, ImportedLifetime>();
   const countedAt = new Map<string, string>();
   for (const phase of phases)

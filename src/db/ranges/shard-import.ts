@@ -271,7 +271,10 @@ export class ShardImport implements Importer {
       const { replica, config } = this.#local;
       const writes = batch.map((pending) => {
         const judge = judgeOf(this.#local, this.#caller, pending.record);
-        return this.#withIdempotencyKeys(pending, writesOf(pending.record, config.limits, replica.actor(), this.#by, judge));
+        return this.#withIdempotencyKeys(
+          pending,
+          writesOf(pending.record, config.limits, replica.actor(), this.#by, judge),
+        );
       });
       const writeAll: ReplicaApi["writeAll"] = (requests, isAtomic) =>
         writeAllForClient(this.#local, this.#context, requests, isAtomic, "import");

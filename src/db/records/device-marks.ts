@@ -15,11 +15,7 @@ export const DEVICE_CHARS_MAX = 64;
 export const DEVICE = new RegExp(`^[\\w-]{1,${DEVICE_CHARS_MAX}}$`);
 
 /** The key prefix of a device's marks. Each caller has its own namespace of devices. */
-export function marksOf(
-  { env, config }: LocalShard,
-  { caller }: Pick<Context, "caller">,
-  device: string,
-): string {
+export function marksOf({ env, config }: LocalShard, { caller }: Pick<Context, "caller">, device: string): string {
   if (!DEVICE.test(device)) throw new InputError("bad-device", "a device's id is 1 to 64 of A-Z a-z 0-9 _ -");
   return marksOfDevice(toBase64Url(hashKey(env.sha256, config.cluster.salt, device, caller.name).slice(0, HASH_BYTES)));
 }

@@ -5,7 +5,15 @@ import type { RowKey } from "../../storage/store.ts";
 import type { Context } from "../context.ts";
 import { digestOfParts, filesIn } from "../files/attach.ts";
 import type { Upload } from "../files/staging.ts";
-import { ADD_PART, ADD_PARTIAL, ADMIT_PART, DESCRIBE_PARTS, END_UPLOAD, GET_PARTIAL, type PartDetails } from "../files/upload-ops.ts";
+import {
+  ADD_PART,
+  ADD_PARTIAL,
+  ADMIT_PART,
+  DESCRIBE_PARTS,
+  END_UPLOAD,
+  GET_PARTIAL,
+  type PartDetails,
+} from "../files/upload-ops.ts";
 import type { ObjectBodies } from "../objects/object-bodies.ts";
 import { retryDuringHandoff } from "../objects/object-router.ts";
 import { atOneShard } from "../router/one-shard.ts";

@@ -1,4 +1,3 @@
-import { problemOf } from "../problems.ts";
 import { type Cell, dotKey, type Row } from "../../../crdt/index.ts";
 import { present } from "../../kernel/assert.ts";
 import { ProblemError } from "../../kernel/problem-error.ts";
@@ -10,6 +9,7 @@ import { LEVEL_MS, writeLevel } from "../consistency/levels.ts";
 import { meetSession } from "../consistency/session.ts";
 import type { Context } from "../context.ts";
 import { type LocalShard, livesHere } from "../local-shard.ts";
+import { problemOf } from "../problems.ts";
 import { wroteOf } from "../shard/write-position.ts";
 import { placeOf } from "./read.ts";
 import { applyUpdates, type Update } from "./update.ts";

@@ -82,9 +82,7 @@ export class RoutedRows {
   }
 
   read({ bucket, key }: RowKey): Promise<Row> {
-    return this.#reading(() =>
-      this.#router.one(this.#router.shardOf({ bucket, key }), READ, OWN, { bucket, key }),
-    );
+    return this.#reading(() => this.#router.one(this.#router.shardOf({ bucket, key }), READ, OWN, { bucket, key }));
   }
 
   /** The keys after a key, in their order. */
@@ -157,7 +155,6 @@ export class RoutedRows {
   async #reading<T>(read: () => Promise<T>): Promise<T> {
     return this.#router.everywhere.plane.state?.homes.size ? whileUnmoved(this.#router, read) : read();
   }
-
 }
 
 // ---- at the holder

@@ -58,7 +58,7 @@ async function sawLastCount(
 }
 
 /** True for a share in which a client has counted since the writer saw it. */
-export function hasUnseenCount(cell: Cell, seenCounts: ReadonlyMap<string, number>): boolean {
+function hasUnseenCount(cell: Cell, seenCounts: ReadonlyMap<string, number>): boolean {
   return isShare(cell) && cell.content.counted > (seenCounts.get(dotKey(nameOf(cell))) ?? 0);
 }
 

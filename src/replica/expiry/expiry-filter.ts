@@ -122,8 +122,8 @@ export class ExpiryFilter {
       return ttlMs === undefined ? wish : { nowMs, sure, goesOn, repeats, firstEndMs: nowMs + ttlMs };
     }
     const endMs = life && ("ttlMs" in life ? nowMs + life.ttlMs : life.untilMs);
-    const { goesOn = false, hasOwnCounts, isOfSeenRecord } = request;
-    return { nowMs, sure, endMs, goesOn, repeats, hasOwnCounts, isOfSeenRecord };
+    const { goesOn = false, isOfSeenRecord } = request;
+    return { nowMs, sure, endMs, goesOn, repeats, isOfSeenRecord };
   }
 }
 

@@ -298,8 +298,6 @@ export class Receipts {
   }
 
   rows(nowMs: number): StoredRow[] {
-    return [...this.#changed.values()].map(({ place, receipt }) =>
-      receiptRow(place, receipt, nowMs),
-    );
+    return [...this.#changed.values()].map(({ place, receipt }) => receiptRow(place, receipt, nowMs));
   }
 }

@@ -13,7 +13,7 @@ import type { ShareOwnership } from "../types/share-owners.ts";
 import { Unavailable } from "../types/unavailable.ts";
 import { planBeside, planEdits, planInstead, planRemoval } from "./plan.ts";
 import { type MigratedRecord, MigrationSource, type MigrationSourceOptions, STEP } from "./source.ts";
-import { valuesToCarry, type SourceRow } from "./values.ts";
+import { type SourceRow, valuesToCarry } from "./values.ts";
 
 // A replica's side of a bucket migration: the export from the old home, and the idempotent import into the new one.
 
@@ -67,11 +67,7 @@ export class BucketTransfer {
       const tracesAll = this.#options.policies.of(bucket, record.key).name === "json-merge";
       const from = { ...sourceOf(record, [], ended), tracesAll };
       const parts = await this.#partsFor(at, record);
-      const plan: Plan = (row, next) =>
-        planInstead(
-          { row, parts, next },
-          valuesToCarry(from, next.actor),
-        );
+      const plan: Plan = (row, next) => planInstead({ row, parts, next }, valuesToCarry(from, next.actor));
       writes.push(writeOf(at, attempt, plan));
     }
     await this.#write(writes);
@@ -93,11 +89,7 @@ export class BucketTransfer {
       const at = { bucket, key: record.key };
       const from = sourceOf(record, await this.#doubled(at, record), ended);
       const parts = await this.#partsFor(at, record);
-      const plan: Plan = (row, next) =>
-        planBeside(
-          { row, parts, next },
-          valuesToCarry(from, next.actor),
-        );
+      const plan: Plan = (row, next) => planBeside({ row, parts, next }, valuesToCarry(from, next.actor));
       writes.push({ ...writeOf(at, null, plan), idempotencyKey: idempotencyKeyOf(record) });
       writes.push(...record.receipts.map((receipt) => receiptWriteOf(at, null, receipt)));
     }
@@ -181,11 +173,7 @@ function rowOf(body: Uint8Array | null): Row {
   return body && body.length > 0 ? decodeRow(body) : EMPTY_ROW;
 }
 
-function sourceOf(
-  { body, parts }: MigratedRecord,
-  doubled: readonly Receipt[],
-  ended: ReadonlySet<string>,
-): SourceRow {
+function sourceOf({ body, parts }: MigratedRecord, doubled: readonly Receipt[], ended: ReadonlySet<string>): SourceRow {
   return { row: rowOf(body), parts: new Map(parts.map((part) => [dotKey(part.dot), part])), doubled, ended };
 }
 

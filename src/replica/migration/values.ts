@@ -1,5 +1,31 @@
 import type { Cell, Content, Dot, DotKey, Part, RegisterContent, Row, Stamp } from "../../../crdt/index.ts";
-import { compareDots, documentValue, duplicatedRangesOf, findCells, foldAmong, foldIn, idOf, inOrder, isBefore, isOfCounter, isTombstone, lifeOf, lifetimeIdsOf, NEVER, namesSomething, runOf, runsOf, STORES_ID, samePath, slotTypeOf, stampForAll, toKeep, valuesOf, versionPastDuplicates, withoutHidden } from "../../../crdt/index.ts";
+import {
+  compareDots,
+  documentValue,
+  duplicatedRangesOf,
+  findCells,
+  foldAmong,
+  foldIn,
+  idOf,
+  inOrder,
+  isBefore,
+  isOfCounter,
+  isTombstone,
+  lifeOf,
+  lifetimeIdsOf,
+  NEVER,
+  namesSomething,
+  runOf,
+  runsOf,
+  STORES_ID,
+  samePath,
+  slotTypeOf,
+  stampForAll,
+  toKeep,
+  valuesOf,
+  versionPastDuplicates,
+  withoutHidden,
+} from "../../../crdt/index.ts";
 import { latest, originOf } from "../../core/conflicts/orderings.ts";
 import { InputError } from "../../kernel/assert.ts";
 import type { ActorId } from "../../kernel/ids.ts";
@@ -65,10 +91,7 @@ export function valuesToCarry(source: SourceRow, heir: ActorId): Value[] {
         stamp,
         untilMs,
         expiryClass: lifetime ? `${endMs} ${lifetimeIdsOf(cell)}` : undefined,
-        content:
-          content.kind === "register"
-            ? registerOf(cell, row, source.tracesAll ?? false)
-            : withOwnId(cell),
+        content: content.kind === "register" ? registerOf(cell, row, source.tracesAll ?? false) : withOwnId(cell),
       });
   }
   for (const { cells: ofGroup, untilMs } of groups.values())

@@ -126,10 +126,7 @@ export class Peers implements PeerHost {
     this.#quorumFence = new QuorumFence(options.partitions, () => this.#outgoing);
     const { env, layout, heartbeatMs, attribute } = options;
     const { cluster, node } = options.config;
-    const features = [
-      ...(env.packing ? [READS_PACKED] : []),
-      READS_SHORT_VECTORS,
-    ];
+    const features = [...(env.packing ? [READS_PACKED] : []), READS_SHORT_VECTORS];
     this.#baseHello = { ...makeHello({ cluster, node, layout }, env.sha256), features };
     this.wanCompression = options.wanCompression;
     const { owners, partitions, pipeline } = options;

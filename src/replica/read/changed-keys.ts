@@ -1,4 +1,4 @@
-import { decodeEntry, stateOfLeaf, VersionVector } from "../../../crdt/index.ts";
+import { decodeEntry, VersionVector } from "../../../crdt/index.ts";
 import type { Env } from "../../runtime/env/env.ts";
 import type { RowKey, Store } from "../../storage/store.ts";
 import { type ExpiredKeys, LATE_MS } from "../expiry/expired-keys.ts";
@@ -142,13 +142,6 @@ export class ChangedKeys {
       vector.missingFrom(this.#options.partitions[partition]?.state.vector ?? vector),
     );
     return new Set(missing.map(({ actor }) => actor)).size;
-  }
-
-  /** The entries that the reader has seen, and that the rows of this leaf may be missing. */
-  lacking(partition: number, leaf: number): ReturnType<VersionVector["missingFrom"]> {
-    const here = this.#options.partitions[partition]?.state;
-    const seen = this.#ahead.left.find((entry) => entry.partition === partition);
-    return here && seen ? seen.vector.missingFrom(stateOfLeaf(here, leaf).vector) : [];
   }
 
   /** Makes the next `take` read its changes from the log. If this node has adopted a snapshot since, the reader gets a

@@ -165,9 +165,7 @@ export class MerkleRepair {
   }
 
   readonly answerRows = (request: RowsRequest): Promise<RowsResponse> =>
-    this.#options.pipeline.alone(() =>
-      answerRows(this.#options, request, (p, leaf) => this.scrubNow(p, [leaf])),
-    );
+    this.#options.pipeline.alone(() => answerRows(this.#options, request, (p, leaf) => this.scrubNow(p, [leaf])));
 
   // ---- rows from a peer
 

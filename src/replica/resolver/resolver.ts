@@ -223,7 +223,7 @@ export class ConflictResolver {
       repeats: places.flatMap(({ shown, cells }) => shown ?? cells),
       author: `${POLICY_AUTHOR}${policy.name}`,
       reason: `settled by version ${policy.version} of the policy`,
-      guard: (now, _alike, _ends, _counts, stored = now) => {
+      guard: (now, _alike, _ends, stored = now) => {
         if (!dots.every((dot) => now.cells.has(dotKey(dot)))) throw new InputError("settled", "somebody was faster");
         if (removesAbsentValue(stored) && !this.#hasCaughtUp())
           throw new InputError("settled", "a write that may end this conflict has not arrived");

@@ -53,7 +53,8 @@ export class Comparison implements SyncHost<VersionVector> {
     const response = answerSync(this, message, (partition, level, index) =>
       childSums(this.tree(partition), level, index),
     );
-    if (!response || response.kind === "vectors" || response.kind === "want-vectors") throw new InputError("bad-sync", "this sync message is not a request");
+    if (!response || response.kind === "vectors" || response.kind === "want-vectors")
+      throw new InputError("bad-sync", "this sync message is not a request");
     return response;
   }
 

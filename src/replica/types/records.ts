@@ -73,12 +73,11 @@ export interface ClientWrite extends IdempotentWrite, Authorship {
   readonly settles?: boolean;
   /** Checks the row inside the transaction, before anything is planned. It throws InputError to refuse the write
    *  (If-Match). `alike` has other rows in which clients had written the same; `ends` says when the values expire. The
-   *  replica adds `seenCounts` and the stored row. */
+   *  replica adds the stored row. */
   readonly guard?: (
     row: Row,
     alike?: Iterable<Row>,
     ends?: Pick<ReadResult, "expiresMs" | "phases">,
-    seenCounts?: ClientWrite["seenCounts"],
     stored?: Row,
   ) => void;
   /** Validates the write's effect, inside the transaction. A request that was already applied is not validated
@@ -99,11 +98,10 @@ export interface ClientWrite extends IdempotentWrite, Authorship {
   readonly life?: { readonly ttlMs: number } | { readonly untilMs: number } | null | "kept" | undefined;
   /** The values were written earlier, on a device. */
   readonly offline?: OfflineWrite;
-  /** This field and the next three are as in `LifeWish`. */
+  /** This field and the next two are as in `LifeWish`. */
   readonly goesOn?: true;
   readonly repeats?: readonly Cell[] | undefined;
   readonly isOfSeenRecord?: (value: Cell) => boolean;
-  readonly hasOwnCounts?: (cell: Cell) => boolean;
   /** The request is traced, and this is the span of its commit. */
   readonly span?: Span;
   /** Runs inside the transaction, and replaces `ops` and `life` by what suits the record at that moment. Null: nothing

@@ -79,7 +79,7 @@ function checkPreconditions(batch: Transaction, working: WorkingRow, request: Cl
   if (request.guard) {
     const shown = expiryFilter.show(working.row, wish.nowMs);
     const alike = expiryFilter.showBeforeDuplicates(working.row, wish.nowMs);
-    request.guard(shown.row, alike, shown, request.seenCounts, working.row);
+    request.guard(shown.row, alike, shown, working.row);
   }
   mustReachCounts(() => expiryFilter.show(working.row, wish.nowMs).row, request.ops);
   const { bucket } = working.place;

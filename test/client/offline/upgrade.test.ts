@@ -286,6 +286,3 @@ test("a value that upgrade moves replaces none that its new place had, and the d
   const values = await Promise.all(["taken", "free", "raced"].map((name) => valuesAt(kit, `note/new/${name}`)));
   expect([values, copy.refused]).toEqual([[["of Ada", "of Bob"], ["her last"], ["of Ada", "of Bob"]], []]);
 });
-
-const inLowerCase: OfflineOptions["upgrade"] = (parts) =>
-  parts.map((part) => ({ ...part, key: part.key.toLowerCase() }));

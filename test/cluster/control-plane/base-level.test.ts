@@ -59,7 +59,8 @@ async function expectOpen(c: SimCluster): Promise<void> {
   await c.until(() => c.names.every((node) => c.replica(node).readiness.check().ready), 60_000, "all are ready");
   for (const node of c.names)
     for (const bucket of BUCKETS) {
-      const read = async (key: string): Promise<unknown> => (await clientAt(c, node)(`GET /v1/kv/${bucket}/${key}`)).json;
+      const read = async (key: string): Promise<unknown> =>
+        (await clientAt(c, node)(`GET /v1/kv/${bucket}/${key}`)).json;
       expect([await read("of-eu"), await read("of-us"), await read("stock")], `${bucket} at ${node}`).toEqual([
         "eu",
         "us",
@@ -67,7 +68,9 @@ async function expectOpen(c: SimCluster): Promise<void> {
       ]);
       await write(c, node, `PUT /v1/kv/${bucket}/new-at-${node}?w=all`, 1);
     }
-  expect(c.names.map((node) => [levelAt(c, node), c.member(node).failure])).toEqual(c.names.map(() => [BASE_LEVEL, null]));
+  expect(c.names.map((node) => [levelAt(c, node), c.member(node).failure])).toEqual(
+    c.names.map(() => [BASE_LEVEL, null]),
+  );
 }
 
 /** Checks that a node refuses reads and writes, has opened no shard, and says whom it waits for. */
@@ -197,8 +200,9 @@ describe("a cluster below the base level", () => {
 
 describe("a crash during the opening changes nothing in its result", () => {
   const announced = (c: SimCluster, node: string): number =>
-    [...(c.member(node).running?.plane.state?.members.values() ?? [])].filter(({ protocol }) => protocol.max > OLD_LEVEL)
-      .length;
+    [...(c.member(node).running?.plane.state?.members.values() ?? [])].filter(
+      ({ protocol }) => protocol.max > OLD_LEVEL,
+    ).length;
   /** Each moment is reached when this holds for some node, which then crashes. */
   const MOMENTS: Readonly<Record<string, (c: SimCluster, node: string) => boolean>> = {
     "it has started": (c, node) => c.member(node).running !== null,

@@ -67,9 +67,7 @@ export async function deleteBucketSettings(api: Api, call: HttpRequest, name: st
   return new Response(null, { status: 204, headers: { ...baseHeaders(api, call), etag: versionTag(version) } });
 }
 
-function changeOf(
-  { ttl, type, quota, history }: z.infer<typeof settingsRequest>,
-): (old: Settings) => Settings {
+function changeOf({ ttl, type, quota, history }: z.infer<typeof settingsRequest>): (old: Settings) => Settings {
   const ttlMs = typeof ttl === "string" ? parseTtlMs(ttl) : ttl;
   if (ttlMs && ttlMs < BUCKET_TTL_MS_MIN)
     throw new InputError("bad-ttl", "a bucket's ttl must be between 1s and 3650d");

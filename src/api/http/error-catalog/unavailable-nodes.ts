@@ -15,7 +15,8 @@ export const UNAVAILABLE_NODES_ERRORS: ErrorSubject = {
         {
           type: "not-serving",
           status: [503],
-          cause: "The node is starting, is waiting for keys or for the upgrade of other members, or no longer serves this data.",
+          cause:
+            "The node is starting, is waiting for keys or for the upgrade of other members, or no longer serves this data.",
           remedy: "Use another node, or retry later.",
         },
         {

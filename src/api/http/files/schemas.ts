@@ -8,15 +8,13 @@ export const parts = z.object({
     .array(z.object({ part: z.int().min(0), size: z.int().min(1), hash: z.string() }))
     .optional()
     .openapi({
-      description:
-        "The same parts, each with its size and the first 32 hexadecimal digits of its SHA-256.",
+      description: "The same parts, each with its size and the first 32 hexadecimal digits of its SHA-256.",
     }),
   partial: z
     .object({ part: z.int().min(0), size: z.int().min(1) })
     .nullable()
     .optional()
     .openapi({
-      description:
-        "The part of which the node has only the first `size` bytes, or null.",
+      description: "The part of which the node has only the first `size` bytes, or null.",
     }),
 });

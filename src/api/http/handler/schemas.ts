@@ -255,8 +255,7 @@ export const leaveSchema = z
     node: id,
     cluster,
     fewerCopies: z.boolean().optional().openapi({
-      description:
-        "If true, fewer than three copies are accepted, provided that all other owners are alive.",
+      description: "If true, fewer than three copies are accepted, provided that all other owners are alive.",
     }),
   })
   .openapi("Leave");

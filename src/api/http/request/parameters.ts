@@ -46,10 +46,7 @@ export const QUERY: Readonly<Record<string, z.ZodType>> = {
     .string()
     .openapi({ description: "The `type` of the reference, if a record has one file several times." }),
   part: z.int().min(0).openapi({ description: "The number of the part, from 0." }),
-  offset: z
-    .int()
-    .min(0)
-    .openapi({ description: "The body is a fragment that begins at this byte of the part." }),
+  offset: z.int().min(0).openapi({ description: "The body is a fragment that begins at this byte of the part." }),
   partSize: z.int().min(1).openapi({ description: "With `offset`: the size of the whole part, at most 4 MiB." }),
   upload: z
     .string()
@@ -230,8 +227,7 @@ export const RESPONSE_HEADERS = {
   "Starling-Clock": "For a `device`: the time of this node, in milliseconds since 1970.",
   "Starling-Caller":
     "For a `device`: the caller's name, percent-encoded. Marks and idempotency keys are scoped to this name.",
-  "Starling-Ids":
-    "For a `device`: the stream names values. The header changes when the bucket moves.",
+  "Starling-Ids": "For a `device`: the stream names values. The header changes when the bucket moves.",
   "Starling-Rights": "For a `device`: it changes when the caller may read other keys.",
   "Starling-Value-Bytes-Max": "For a `device`: the size of the largest value that this node takes.",
   "Starling-Request-Id": "The id of the request. The log of the node has it, too.",

@@ -1,6 +1,21 @@
 import { z } from "@hono/zod-openapi";
 import { parse } from "lossless-json";
-import { BOUND_MS, type Context, check, type LiveEvent, type LiveQuery, mustBeReadable, parseJson, problemOf, type Query, type QueryResult, type SqlValue, toBase64, toJson, type View } from "../../../db/api.ts";
+import {
+  BOUND_MS,
+  type Context,
+  check,
+  type LiveEvent,
+  type LiveQuery,
+  mustBeReadable,
+  parseJson,
+  problemOf,
+  type Query,
+  type QueryResult,
+  type SqlValue,
+  toBase64,
+  toJson,
+  type View,
+} from "../../../db/api.ts";
 import { InputError } from "../../../kernel/assert.ts";
 import { fromUtf8, utf8 } from "../../../kernel/bytes.ts";
 import { nextTurn } from "../../../runtime/async/sleep.ts";

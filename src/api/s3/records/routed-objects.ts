@@ -67,7 +67,6 @@ export class RoutedObjects {
       return send(input);
     });
   }
-
 }
 
 function selectVersion(versions: readonly Version[], Key: string, versionId: string | undefined): Version {

@@ -58,7 +58,7 @@ export const CHECKS: Readonly<Record<string, (trial: Trial) => Promise<void>>> =
     const value = JSON.parse('{"__proto__":{"$":"map","v":[]},"text":"\\u0000 \\ud800 é 🐦 \'","n":[0.1,1e21,null]}');
     const state: Stored = {
       records: [{ key: "a", siblings: [{ value }, { value: [undefined] }] }],
-      sending: { device: "d", answered: 2 ** 53 - 1, inDoubt: Infinity, own: new Map([["a", ["c", 1]]]) },
+      sending: { device: "d", answered: 2 ** 53 - 1, inDoubt: Infinity },
     };
     await device.write([["copy", "state", state]]);
     same((await (await restart()).read())[0], [state], "the table copy");

@@ -1,4 +1,3 @@
-import { FORMAT } from "../archive/manifest.ts";
 import { encodeDifference, type Layout, packTable, VersionVector } from "../../../../crdt/index.ts";
 import { EVERYWHERE_NAME } from "../../../core/metadata/homes.ts";
 import { present } from "../../../kernel/assert.ts";
@@ -14,6 +13,7 @@ import type { Env } from "../../../runtime/env/env.ts";
 import type { Archive } from "../archive/archive.ts";
 import { type Control, encodeControl } from "../archive/contents.ts";
 import type { BackedUpPartition, BackedUpRuns, BackupFile, Manifest, StoredManifest } from "../archive/manifest.ts";
+import { FORMAT } from "../archive/manifest.ts";
 import { isFullDue } from "../archive/retention.ts";
 import { rowsTag, vectorIn, type WithTable } from "../archive/runs.ts";
 import { FileWriter, putRuns } from "./file-writer.ts";

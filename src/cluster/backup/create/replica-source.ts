@@ -1,9 +1,9 @@
-import { BASE_LEVEL } from "../../../kernel/features.ts";
 import { hasRegionOrder, regionsOf } from "../../../core/conflicts/policy.ts";
 import { homeOf } from "../../../core/metadata/homes.ts";
 import { isVacant } from "../../../core/metadata/resharding.ts";
 import { type ControlState, sorted } from "../../../core/metadata/state.ts";
 import { toHex } from "../../../kernel/bytes.ts";
+import { BASE_LEVEL } from "../../../kernel/features.ts";
 import type { NodeId } from "../../../kernel/ids.ts";
 import { Unavailable } from "../../../replica/api.ts";
 import { scanReferences } from "../../../replica/chunks/reference-scan.ts";

@@ -1,9 +1,9 @@
-import { foldsSinceRestore } from "../../../core/metadata/old-levels.ts";
 import { hasRegionOrder } from "../../../core/conflicts/policy.ts";
 import { isEncrypted } from "../../../core/metadata/default-key.ts";
 import { hasPlace, withPlace } from "../../../core/metadata/dropped-keys.ts";
 import { isWithinHome, nameOfHome } from "../../../core/metadata/generations.ts";
 import { homeOf } from "../../../core/metadata/homes.ts";
+import { foldsSinceRestore } from "../../../core/metadata/old-levels.ts";
 import type { BucketKey } from "../../../core/metadata/schemas.ts";
 import { type ControlState, sorted } from "../../../core/metadata/state.ts";
 import type { Plan } from "./plan.ts";

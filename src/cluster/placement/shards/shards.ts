@@ -1,8 +1,8 @@
-import { isBelowBaseLevel } from "../../../kernel/features.ts";
 import type { Step } from "../../../core/metadata/holder-commands.ts";
 import { formerSince, isInside } from "../../../core/metadata/homes.ts";
 import type { ControlState } from "../../../core/metadata/state.ts";
 import { InputError } from "../../../kernel/assert.ts";
+import { isBelowBaseLevel } from "../../../kernel/features.ts";
 import type { NodeId } from "../../../kernel/ids.ts";
 import type { ConflictChange } from "../../../replica/api.ts";
 import { PeriodicTask } from "../../../runtime/async/periodic-task.ts";
