@@ -1,5 +1,5 @@
 import type { Dot } from "../dot.ts";
-import { planWrite } from "../write.ts";
+import type { planWrite } from "../write.ts";
 import { type DotLife, type End, type ExpiredSet, expiredSetCells } from "./dot-expiry.ts";
 
 // What a write does to the expiry cells that levels below 6 have stored (dot-expiry.ts): it removes those that no value

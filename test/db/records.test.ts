@@ -1,4 +1,3 @@
-import { setImmediate } from "node:timers/promises";
 import { describe, expect, test } from "vitest";
 import type { Op } from "../../crdt/index.ts";
 import type { BatchItem } from "../../src/db/records/batch.ts";
@@ -166,12 +165,13 @@ describe.each(SETUPS)("$name", (setup) => {
         headers: { "content-type": "application/json", ...(query && { "idempotency-key": "take" }) },
         body: JSON.stringify(action),
       });
-      for (let waitedMs = 0; waitedMs < 5_000; waitedMs += 100) {
-        const response = await Promise.race([responding, setImmediate(null)]);
-        if (response) return response;
-        node.advance(100);
-      }
-      throw new Error("no response within 5 seconds");
+      const responseSoFar = async (): Promise<Response | null> => {
+        const response = await Promise.race([responding, null]);
+        if (!response) node.advance(100);
+        return response;
+      };
+      await expect.poll(responseSoFar, { interval: 1 }).not.toBeNull();
+      return responding;
     };
     const taken = await post("?ttl=60s", { op: "take", counter, by: 2 });
     expect(await valueIn(opened, "seats")).toBe("3");

@@ -361,7 +361,10 @@ export class ControlPlane implements PlaneApi {
 
   /** Calls `open` once the replicas may open, which is at once unless the cluster is below the base level. */
   whenOpen(open: () => void): void {
-    if (!isBelowBaseLevel(this.state)) return open();
+    if (!isBelowBaseLevel(this.state)) {
+      open();
+      return;
+    }
     const stop = this.onChange(() => {
       if (this.#isStopped || isBelowBaseLevel(this.state)) return;
       stop();

@@ -1,5 +1,5 @@
 import { countersToMerge, type Row } from "../../../crdt/index.ts";
-import { type NodeId } from "../../kernel/ids.ts";
+import type { NodeId } from "../../kernel/ids.ts";
 import type { Commit, RowKey } from "../../storage/store.ts";
 import { dueBucket, dueKey } from "../expiry/expiry-index.ts";
 

@@ -1,4 +1,4 @@
-import { type Settled, VersionVector } from "../../../crdt/index.ts";
+import type { Settled, VersionVector } from "../../../crdt/index.ts";
 import { type ActorId, nodeOfActor, startOfActor } from "../../kernel/ids.ts";
 import type { Commit } from "../../storage/store.ts";
 import { type ActorDigest, actorDigestOf } from "./actor-digest.ts";
