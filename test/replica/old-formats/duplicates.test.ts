@@ -132,7 +132,7 @@ describe("a request that was accepted at feature level 2", () => {
     }));
 });
 
-it("a sale from a bounded counter of feature level 2 keeps its node's share through a concurrent delete", () =>
+it("a delete removes a bounded counter of feature level 2, although a sale is concurrent", () =>
   afterUpgrade(2, async (cluster) => {
     const key = "sale/only-eu";
     await heal(cluster);
@@ -140,5 +140,5 @@ it("a sale from a bounded counter of feature level 2 keeps its node's share thro
     expect(await sellOne(cluster, "us", key)).toBe(true);
     await cluster.at("eu").write(del(key));
     await heal(cluster);
-    expect(await valuesAt(cluster, key)).toEqual([32, 32, 32]);
+    expect(await valuesAt(cluster, key)).toEqual([null, null, null]);
   }));

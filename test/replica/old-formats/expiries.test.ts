@@ -7,7 +7,8 @@ import { afterUpgrade, expire, heal, NODES } from "./upgraded.ts";
 // for that counter. Then us, which had seen only its own duplicate, gave the record a TTL. The key names the request,
 // and what eu wrote before it without us knowing.
 
-/** The fields that outlive the TTL. Such a TTL applies only to what its writer had seen, and to duplicates of that. */
+/** The fields that outlive the TTL, as nodes of level 3 show them too. The other duplicate expires only if eu has
+ *  written nothing else that the TTL's writer hadn't seen. */
 const FIELDS_LEFT = {
   increment: [],
   reset: [],
@@ -17,7 +18,7 @@ const FIELDS_LEFT = {
   "increment/unseen-count": ["n"],
   "take/unseen-count": ["n"],
   "give-back/unseen-count": ["n"],
-  "increment/unseen-field": ["news"],
+  "increment/unseen-field": ["n", "news"],
 };
 
 it("a TTL of feature level 3 applies to the other duplicate of a request that it saw, and to nothing unseen", () =>
