@@ -63,9 +63,9 @@ describe("imports point one way", () => {
     ]);
   });
 
-  it("src has eleven groups, and the wiring", () => {
+  it("src has eleven groups, the kernel and the wiring", () => {
     const folders = new Set(product.flatMap(({ path }) => /^src\/([^/]+)\//.exec(path)?.[1] ?? []));
-    expect(folders.size).toBeLessThanOrEqual(12);
+    expect(folders.size).toBeLessThanOrEqual(13);
   });
 
   it("each relative import names a file that is there", () => {

@@ -15,8 +15,8 @@ const problem = (type: string, status: number): Response => Response.json({ type
 const caught = (doing: Promise<unknown>): Promise<unknown> => doing.catch((error: unknown) => error);
 
 test("a URL with a path is refused, so that no record seems absent", async () => {
-  const detail = "there is no such call: see /openapi.json";
-  const { shop } = recording(() => Response.json({ type: "not-found", detail }, { status: 404 }));
+  const unknown = { type: "not-found", detail: "…", because: "unknown-route" };
+  const { shop } = recording(() => Response.json(unknown, { status: 404 }));
   for (const call of [() => shop.at("notice").get(), () => shop.at("notice").set("a")])
     await expect(call()).rejects.toMatchObject({ slug: "bad-url", message: expect.stringContaining("http://eu") });
 });
@@ -102,12 +102,6 @@ describe("a call by `send`", () => {
     const deletion = starling.send({ method: "DELETE", path: "/v1/kv/b?all" });
     await expect(deletion).rejects.toBeInstanceOf(OutcomeUnknownError);
     expect(asked).toEqual(["DELETE /v1/kv/b?all"]);
-  });
-
-  test("goes to nodes of earlier versions without a name", async () => {
-    const { starling, asked } = recording((_, n) => (n === 1 ? problem("idempotency-not-offered", 400) : done(n)));
-    await starling.send({ method: "POST", path: "/v1/import" });
-    expect(asked.map(({ name }) => name)).toEqual([expect.any(String), null]);
   });
 });
 

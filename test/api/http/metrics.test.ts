@@ -2,6 +2,7 @@ import { describe, expect, test } from "vitest";
 import { type Metric, textOf } from "../../../src/api/metrics/metric.ts";
 import { METRICS } from "../../../src/api/metrics/metrics.ts";
 import { RequestStats } from "../../../src/api/metrics/request-stats.ts";
+import { LEVEL_KNOWN } from "../../../src/kernel/features.ts";
 import { exchange, makeNode } from "./harness.ts";
 
 /** Metrics of released versions, without `starling_`. Those that only rise have two names. */
@@ -117,6 +118,7 @@ describe("metrics", () => {
       "raft_snapshots_taken 0",
       "raft_snapshot_bytes 0",
       "config_version 1",
+      `feature_level ${LEVEL_KNOWN}`,
       "autopilot_on 1",
     ])
       expect(await lines()).toContain(`starling_${line}`);
