@@ -220,7 +220,7 @@ describe("a start after a kill", () => {
     }
   });
 
-  it("reads the segments of f0dddec, and makes that release refuse the file before it writes one of its own", async () => {
+  it("reads the segments of f0dddec, and continues them with its own", async () => {
     const left = await killedWithThree();
     for (const path of segmentsOf(left)) renameSync(path, path.replace(/seg$/, "log"));
     for (const name of ["commits.mark", "writes.mark"]) rmSync(join(left, name), { force: true });
@@ -228,7 +228,6 @@ describe("a start after a kill", () => {
     await raw.exec("PRAGMA user_version = 3; DELETE FROM counters WHERE name = 'writes'").finally(() => raw.close());
     const store = await open(left);
     await put(store, "d", "");
-    expect(await askFile(left, "PRAGMA user_version")).toBe(4);
     expect(await keysOf(await open(killed(left)))).toEqual(["a", "b", "c", "d", "flushed"]);
     await store.close();
     expect(readdirSync(join(left, "commits"))).toEqual(["lock.db"]);
