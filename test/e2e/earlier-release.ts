@@ -58,7 +58,8 @@ export function earlierClient(commit: string, file: string): string {
 
 async function build(commit: string, folder: string): Promise<void> {
   const archive = join(folder, "sources.tar");
-  await run("git", ["archive", "--output", archive, commit, ...SOURCES], { cwd: ROOT });
+  const { stdout } = await run("git", ["ls-tree", "--name-only", commit, ...SOURCES], { cwd: ROOT });
+  await run("git", ["archive", "--output", archive, commit, ...stdout.trim().split("\n")], { cwd: ROOT });
   await run("tar", ["xf", archive], { cwd: folder });
   rmSync(archive);
   for (const [name, text] of Object.entries(STAND_INS)) {
