@@ -142,6 +142,7 @@ test("a cluster is upgraded under load, goes back, loses no write, and can be fi
   const device = await DeviceLoad.open(NEWEST_RELEASE, cluster.dir, { nodes: [follower.url], token }, "wide-till");
   loads.push(load, device);
   await load.rounds(3);
+  await device.synced();
   for (const main of [MAIN, released, MAIN]) {
     installer.main = main;
     const run = await starlingProcess(env, ["upgrade", "run", "--with", await installer.command(), "--pause", "200ms"]);

@@ -1,5 +1,6 @@
 import { join } from "node:path";
 import sqlite3 from "sqlite3";
+import { expect } from "vitest";
 import type { Counter, connect, Options, Register, StarlingError } from "../../src/client/index.ts";
 import type { Offline } from "../../src/client/offline/types.ts";
 import { ANSWER_MS, until } from "./cluster.ts";
@@ -93,12 +94,13 @@ export class DeviceLoad {
   #isStopping = false;
   #stopped: Promise<readonly unknown[]> | undefined;
 
+  /** @param options with a token whose label is `operator` */
   static async open(release: string, folder: string, options: Options, bucket: string): Promise<DeviceLoad> {
     const [client, offline, sqlite] = await Promise.all(
       ["index.ts", "offline/index.ts", "offline/sqlite/index.ts"].map((file) => import(earlierClient(release, file))),
     );
     const storage = await sqlite.openSqlite(new sqlite3.Database(join(folder, "device.db")));
-    const device = await offline.openOffline(client.connect(options).bucket(bucket), { person: "till", storage });
+    const device = await offline.openOffline(client.connect(options).bucket(bucket), { person: "operator", storage });
     return new DeviceLoad(device, () => storage.close());
   }
 
@@ -115,8 +117,16 @@ export class DeviceLoad {
     }
   }
 
+  /** Resolves once nodes have accepted the edits that are waiting now. */
   async synced(): Promise<void> {
-    await this.#device.arrived();
+    let hasArrived = false;
+    const arriving = this.#device.arrived().finally(() => {
+      hasArrived = true;
+    });
+    arriving.catch(() => {});
+    const state = (): object => ({ hasArrived, status: this.#device.status, why: this.#device.why });
+    await expect.poll(state, { timeout: 2 * ANSWER_MS }).toEqual(expect.objectContaining({ hasArrived: true }));
+    await arriving;
   }
 
   /** Resolves with the edits that were refused, once all others have arrived. */
