@@ -151,7 +151,7 @@ class Schedule {
   async #remove(node: string, { twin, row }: View, how = this.#any(REMOVALS)): Promise<void> {
     const op = this.#removalAt(this.#any(twin.paths), how);
     let [found, stored] = [row, row];
-    const guard: ClientWrite["guard"] = (shown, _alike, _ends, _counts, asStored = shown) => {
+    const guard: ClientWrite["guard"] = (shown, _alike, _ends, asStored = shown) => {
       [found, stored] = [shown, asStored];
     };
     const request = write(twin.key, [op], { ...this.#claimOf(how, op, row), guard });

@@ -67,7 +67,7 @@ export function requestOfItem(local: LocalShard, request: ClientWrite, state: It
     SIDES.map((side) => ({ ...range, side, from: 0n, to: 2n ** 128n }));
   const ranges = item.shown?.ranges.flatMap((range) => (keepsSums ? whole(range) : range)) ?? [];
   const all = item.shown && { ...item.shown, ranges, ids: [...item.shown.ids, ...(edit.own ?? [])] };
-  const guard: ClientWrite["guard"] = (row, alike, ends = {}, _, stored = row) => {
+  const guard: ClientWrite["guard"] = (row, alike, ends = {}, stored = row) => {
     request.guard?.(row, alike);
     if (!edit.names && !hasRevision(local, request, row, terms)) throw refusalFor("too-large");
     const { replica } = local;
