@@ -5,6 +5,7 @@ import { newFollowerSchema } from "./followers.ts";
 import { homeName, homeSettingsSchema, nodesSchema, READS_BY, SHARDS_MAX, SHARDS_OF_HOME_MAX } from "./homes.ts";
 import { issuerSchema } from "./issuers.ts";
 import { PINS_AT_ONCE } from "./moves.ts";
+import { FIRST_LEVEL } from "./old-levels.ts";
 import { causeSchema, orderSchema } from "./rebalancing.ts";
 import { schemaText } from "./record-schemas.ts";
 import {
@@ -263,7 +264,7 @@ export type CommandOf<K extends Kind> = Extract<Command, { kind: K }>;
 
 /** The `level` of the commands that a cluster below the base level needs to get there: they change its members and voters,
  *  and raise its level. Nodes of every release can read them. */
-export const COMMAND_LEVEL = 1;
+export const COMMAND_LEVEL: number = FIRST_LEVEL;
 
 const MEMBER_KINDS: ReadonlySet<Kind> = new Set([
   "init",

@@ -4,6 +4,9 @@ import type { AtLevel } from "../../kernel/features.ts";
 // then have the effect that it had at the feature level of its time, or the nodes would get different states. These are
 // the rules of the state machine that changed up to the base level.
 
+/** The level of the first release. */
+export const FIRST_LEVEL = 1;
+
 const LEVEL_OF_RULE = {
   /** The state remembers the region of a member that has left. */
   formerMemberRegions: 2,
