@@ -13,7 +13,6 @@ const NEEDS_DATA = "needs external data:";
 const ONLY_IN_FULL_RUN = [
   "more seeds, fuzzer inputs and planted bugs",
   "the simulator's long seed, and the fuzzer's check of heap growth",
-  "upgrades from releases before the newest one",
   "the package's build by `prepack`, and its installation from git",
   "the manual's site, with its links and its search",
 ];
