@@ -1,6 +1,6 @@
 import { InputError } from "../src/kernel/assert.ts";
 import type { Reader, Writer } from "../src/kernel/bytes.ts";
-import { SEQ_LIMIT } from "./version-vector.ts";
+import { SEQ_LIMIT } from "./vectors/version-vector.ts";
 
 // Atomic batches across partitions: the metadata that tells a replica when it has received all entries of a batch.
 

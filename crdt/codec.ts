@@ -5,7 +5,7 @@ import { parseActorId } from "../src/kernel/ids.ts";
 import type { Summarizer } from "./blocks.ts";
 import { readContent, writeContent } from "./content.ts";
 import { compareDots, dotKey, readDots, writeDots } from "./dot.ts";
-import { readDuplicates, withoutDanglingDuplicates, writeDuplicates } from "./duplicates.ts";
+import { readDuplicates, withoutDanglingDuplicates, writeDuplicates } from "./duplicates/duplicates.ts";
 import type { Stamp } from "./hlc.ts";
 import { readStamp, sameExpiries, sameIncarnations, writeStamp } from "./hlc.ts";
 import { readPath, writePath } from "./path.ts";

@@ -5,7 +5,7 @@ import type { Content, CounterContent, ResetContent, RunSums } from "./content.t
 import type { CrdtType, Plan, SeenCell, SlotView } from "./contract.ts";
 import type { RangesContent, SeenSums, Sums } from "./count-ranges.ts";
 import type { Dot, DotKey } from "./dot.ts";
-import { foldAmong, foldIn, isBefore } from "./fold.ts";
+import { foldAmong, foldIn, isBefore } from "./folds/fold.ts";
 
 // A PN-counter with observed reset, whose state grows with the number of runs and not of increments.
 

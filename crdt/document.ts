@@ -5,7 +5,7 @@ import type { Dot } from "./dot.ts";
 import { dotKey } from "./dot.ts";
 import type { Entry } from "./entry.ts";
 import { hasKind, type Row } from "./row.ts";
-import type { VersionVector } from "./version-vector.ts";
+import type { VersionVector } from "./vectors/version-vector.ts";
 
 // The CRDT type for collaborative documents. It tracks only which edits depend on which, and leaves their merge to a
 // library.

@@ -9,12 +9,12 @@ import { keptInRow, readContent, writeContent } from "./content.ts";
 import type { Sums } from "./count-ranges.ts";
 import type { Dot } from "./dot.ts";
 import { readDots, writeDots } from "./dot.ts";
-import { type Amounts, readAmounts, writeAmounts } from "./escrow-share.ts";
+import { type Amounts, readAmounts, writeAmounts } from "./escrow/escrow-share.ts";
 import type { Stamp } from "./hlc.ts";
 import { readStamp, writeStamp } from "./hlc.ts";
 import { readPath, writePath } from "./path.ts";
 import type { Cell } from "./row.ts";
-import { SEQ_LIMIT } from "./version-vector.ts";
+import { SEQ_LIMIT } from "./vectors/version-vector.ts";
 
 // The log entry, which is the delta that replicas exchange, and its binary encoding.
 

@@ -2,9 +2,9 @@ import { type Content, isOfCounter } from "./content.ts";
 import { type CountRange, intersect, rangesOfSums } from "./count-ranges.ts";
 import { sumsKey } from "./counter.ts";
 import { type DotKey, dotKey } from "./dot.ts";
-import { withoutDuplicates } from "./duplicates.ts";
-import { foldAmong, foldIn, isBefore } from "./fold.ts";
-import { ignoresSums } from "./fold-cutoff.ts";
+import { withoutDuplicates } from "./duplicates/duplicates.ts";
+import { foldAmong, foldIn, isBefore } from "./folds/fold.ts";
+import { ignoresSums } from "./folds/fold-cutoff.ts";
 import {
   contentForReaders,
   type DuplicatedRanges,
@@ -17,7 +17,7 @@ import { hasOrphanReset, orphanResetsAmong, sumsKeptByResets } from "./orphan-re
 import { samePath, startsWith } from "./path.ts";
 import { type Cell, filterRow, findCells, hasKind, idOf, isTombstone, type Row, type TombstoneCell } from "./row.ts";
 import { LASTING_MS } from "./tombstone.ts";
-import { isTtlChange } from "./value-expiries.ts";
+import { isTtlChange } from "./ttl/value-expiries.ts";
 import { idOfBytes, memberOf } from "./value-id.ts";
 
 // The one place that decides which stored cells are hidden, by the rules in tombstone.ts, duplicates.ts, fold.ts and

@@ -12,7 +12,7 @@ import {
   subtract,
 } from "./count-ranges.ts";
 import { runsOf, sumsKey } from "./counter.ts";
-import { foldAmong, isBefore, type SumsName } from "./fold.ts";
+import { foldAmong, isBefore, type SumsName } from "./folds/fold.ts";
 import type { Cell, DuplicatedCount } from "./row.ts";
 
 // Which counts of one counter are live. The stored sums stay as each run wrote them. Three things cancel ranges of

@@ -2,7 +2,7 @@ import { toHex } from "../src/kernel/bytes.ts";
 import { slotTypeOf } from "./content.ts";
 import { type CountRange, subtract } from "./count-ranges.ts";
 import { sumsKey } from "./counter.ts";
-import { clientsPartOf } from "./escrow-counter.ts";
+import { clientsPartOf } from "./escrow/escrow-counter.ts";
 import { countersAmong, hasId, hidingIn } from "./hidden-cells.ts";
 import { shownRangesOf, sumsKeysOf, withOtherDuplicates } from "./live-counts.ts";
 import { sumsKeptByResets } from "./orphan-resets.ts";

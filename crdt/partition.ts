@@ -6,11 +6,11 @@ import { compareContent } from "./content.ts";
 import { hasBase } from "./document.ts";
 import type { Dot, DotKey } from "./dot.ts";
 import { dotKey } from "./dot.ts";
-import { joinDuplicates, updateDuplicates } from "./duplicates.ts";
+import { joinDuplicates, updateDuplicates } from "./duplicates/duplicates.ts";
 import type { Entry } from "./entry.ts";
 import { addedCells, lastSeq } from "./entry.ts";
 import type { Cell, OpenRow, Row } from "./row.ts";
-import { VersionVector } from "./version-vector.ts";
+import { VersionVector } from "./vectors/version-vector.ts";
 
 // The merge rules for one partition, by dots and a version vector and without tombstones (docs/internals/data.md,
 // Data). The caller reads the rows and writes them back in the same transaction. test/crdt tests the rules on random

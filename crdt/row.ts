@@ -5,7 +5,7 @@ import type { SeenSums, Sums } from "./count-ranges.ts";
 import type { Dot, DotKey } from "./dot.ts";
 import { compareDots, dotKey } from "./dot.ts";
 import { DotMap } from "./dot-map.ts";
-import type { Amounts } from "./escrow-share.ts";
+import type { Amounts } from "./escrow/escrow-share.ts";
 import type { Stamp } from "./hlc.ts";
 import type { TombstoneContent } from "./tombstone.ts";
 import { idOfDot, idOfText, type ValueId } from "./value-id.ts";

@@ -2,7 +2,7 @@ import { assertNever, InputError } from "../src/kernel/assert.ts";
 import type { Plan, SlotView } from "./contract.ts";
 import { type CounterOp, counter } from "./counter.ts";
 import { document, type EditOp } from "./document.ts";
-import { type BoundedOp, bounded, NoBounds } from "./escrow-counter.ts";
+import { type BoundedOp, bounded, NoBounds } from "./escrow/escrow-counter.ts";
 import { type FlagOp, flag } from "./flag.ts";
 import { type AssignOp, register } from "./register.ts";
 import { type SetOp, set } from "./set.ts";

@@ -5,9 +5,9 @@ import type { Dot, DotKey } from "../dot.ts";
 import { dotKey } from "../dot.ts";
 import type { Add } from "../entry.ts";
 import { MAX_DEPTH } from "../path.ts";
-import { NEVER, type Phases } from "../phases.ts";
 import type { Cell, DuplicatedValue, Row } from "../row.ts";
 import { filterRow, hasKind } from "../row.ts";
+import { NEVER, type Phases } from "../ttl/phases.ts";
 
 // Reads the TTLs that were stored below feature level 6 (../ttl.ts has the current rules). This code is frozen,
 // and must stay as long as such a TTL can run: up to ten years. Its callers first remove changes of the TTL from the row.

@@ -311,7 +311,7 @@ export interface VectorEntry {
   readonly seq: number;
 }
 
-/** The vectors and floors of partitions with many runs (crdt/packed-vectors.ts). */
+/** The vectors and floors of partitions with many runs (crdt/vectors/packed-vectors.ts). */
 export interface PackedVectors {
   /** The names of the runs, for all partitions. Null in a commit that doesn't change them. */
   readonly actors: Uint8Array | null;

@@ -1,6 +1,5 @@
 import { type Dot, distinctDots, dotKey, withoutDots } from "../../crdt/dot.ts";
 import type { Add } from "../../crdt/entry.ts";
-import { classifyExpired, NOTHING_EXPIRED, TooManyLives } from "../../crdt/expired-values.ts";
 import {
   type DotLife,
   type End,
@@ -9,10 +8,11 @@ import {
   expiredSetCells,
   lifeByDots,
 } from "../../crdt/old-formats/dot-expiry.ts";
-import { NEVER, phaseAt } from "../../crdt/phases.ts";
 import type { Row } from "../../crdt/row.ts";
-import { type LifeWish, replacesRecord } from "../../crdt/ttl-wish.ts";
-import type { RecordPlan } from "../../crdt/ttl-write.ts";
+import { classifyExpired, NOTHING_EXPIRED, TooManyLives } from "../../crdt/ttl/expired-values.ts";
+import { NEVER, phaseAt } from "../../crdt/ttl/phases.ts";
+import { type LifeWish, replacesRecord } from "../../crdt/ttl/ttl-options.ts";
+import type { RecordPlan } from "../../crdt/ttl/ttl-write.ts";
 import { type BackOp, type Op, planWrite, type Seen } from "../../crdt/write.ts";
 import type { ActorId } from "../../src/kernel/ids.ts";
 

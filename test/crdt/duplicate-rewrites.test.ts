@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import type { Content } from "../../crdt/content.ts";
 import { countedAgain, counter } from "../../crdt/counter.ts";
-import { rejoined, splitAtDuplicates } from "../../crdt/duplicate-rewrites.ts";
+import { rejoined, splitAtDuplicates } from "../../crdt/duplicates/duplicate-rewrites.ts";
 import type { ActorId } from "../../src/kernel/ids.ts";
 
 const [A, B] = ["a@1.00000000", "b@1.00000000"] as [ActorId, ActorId];

@@ -1,4 +1,4 @@
-// Laws of requests that several nodes took (crdt/duplicates.ts).
+// Laws of requests that several nodes took (crdt/duplicates/duplicates.ts).
 
 import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";

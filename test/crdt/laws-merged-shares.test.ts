@@ -1,10 +1,10 @@
-// Laws of counters with bounds whose nodes merge their shares (crdt/escrow-merge.ts).
+// Laws of counters with bounds whose nodes merge their shares (crdt/escrow/escrow-merge.ts).
 
 import { describe, expect, it } from "vitest";
 import { amountIn } from "../../crdt/exact-removal.ts";
 import { bounded, boundedIn, type Cell, countersToMerge, dotKey, type Row, takenBy } from "../../crdt/index.ts";
-import { NEVER } from "../../crdt/phases.ts";
 import { EMPTY_TOMBSTONE } from "../../crdt/tombstone.ts";
+import { NEVER } from "../../crdt/ttl/phases.ts";
 import { present } from "../../src/kernel/assert.ts";
 import { parseNodeId } from "../../src/kernel/ids.ts";
 import { seededRng } from "../../src/kernel/rng.ts";

@@ -1,4 +1,4 @@
-// Laws of counters with bounds whose requests several nodes took (crdt/duplicate-shares.ts).
+// Laws of counters with bounds whose requests several nodes took (crdt/duplicates/duplicate-shares.ts).
 
 import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";

@@ -40,7 +40,7 @@ import { valuesToCarry } from "../../src/replica/migration/values.ts";
 import { seedsFor } from "../seed.ts";
 import { planByDots } from "./dot-expiry-writer.ts";
 
-// The rules of crdt/ttl.ts on single rows. test/sim/serial-order judges the same rules through whole nodes.
+// The rules of crdt/ttl/ttl.ts on single rows. test/sim/serial-order judges the same rules through whole nodes.
 
 const sha256 = (bytes: Uint8Array): Uint8Array => createHash("sha256").update(bytes).digest();
 /** Another owner is unreachable, so nothing may be removed. */

@@ -235,7 +235,7 @@ export class MergingShop {
     const fenced = held.filter(isFenced);
     if (fenced.length === 0) this.#checkSize(cells);
     this.#sellOut();
-    // A debt stays while the share that pays it is fenced (crdt/escrow-debts.ts).
+    // A debt stays while the share that pays it is fenced (crdt/escrow/escrow-debts.ts).
     const left = this.#any().held.filter((share) => isFenced(share) || (share.down ?? 0n) < 0n);
     const unsold = left.reduce((sum, { down }) => sum + (down ?? 0n), 0n);
     expect(this.stock, "all can be sold that isn't fenced").toBe(unsold);

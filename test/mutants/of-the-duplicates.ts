@@ -28,11 +28,11 @@ export const ofTheDuplicates: readonly Mutant[] = [
     { tests: "test/sim/scenarios/repeated-late.test.ts", named: /reset of one duplicate/ },
     ["subtract([duplicate], cancelled).length === 0", "subtract([duplicate], cancelled).length < 0"],
   ),
-  inFile("crdt/escrow-state.ts")("duplicate-delivery-sold-by-second-operation", ENUMERATION, [
+  inFile("crdt/escrow/escrow-state.ts")("duplicate-delivery-sold-by-second-operation", ENUMERATION, [
     "...(uncounted.versions.length > 0 && { uncounted }),",
     "",
   ]),
-  inFile("crdt/escrow-debts.ts")("duplicate-delivery-pays-no-debt", ENUMERATION, [
+  inFile("crdt/escrow/escrow-debts.ts")("duplicate-delivery-pays-no-debt", ENUMERATION, [
     "if (share.waiting.length === 0) return null;",
     "return null;",
   ]),

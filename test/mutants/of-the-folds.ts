@@ -6,9 +6,9 @@ const rule = (named: RegExp): Finder => ({ tests: "test/replica/folds.test.ts", 
 const nodes = (named: RegExp): Finder => ({ tests: "test/db/exact/folds.test.ts", named });
 const TWINS: Finder = { tests: "test/sim/folds/folds.test.ts", named: /twins/ };
 
-const fold = inFile("crdt/fold.ts");
-const plan = inFile("crdt/fold-plan.ts");
-const removal = inFile("crdt/fold-removal.ts");
+const fold = inFile("crdt/folds/fold.ts");
+const plan = inFile("crdt/folds/fold-plan.ts");
+const removal = inFile("crdt/folds/fold-removal.ts");
 const schedule = inFile("src/replica/gc/fold-schedule.ts");
 
 export const ofTheFolds: readonly Mutant[] = [
@@ -36,7 +36,7 @@ export const ofTheFolds: readonly Mutant[] = [
   removal("removal-skips-seal", rule(/takes the concurrent fold/), ["return has === 0n;", "return false;"]),
   removal("dots-miss-the-fold", rule(/with dots only/), ["all.length > 0 && !all.some", "false && !all.some"]),
   removal("repeat-before-the-line", rule(/a repeated count/), [" || isBefore(name, cutoff))", ")"]),
-  inFile("crdt/fold-cutoff.ts")("line-ignores-tombstones", rule(/a repeated count/), [
+  inFile("crdt/folds/fold-cutoff.ts")("line-ignores-tombstones", rule(/a repeated count/), [
     ".filter(isFold)",
     ".filter(() => false)",
   ]),

@@ -5,7 +5,7 @@ import { inFile, type Mutant, type SimFinder } from "./mutant.ts";
 /** Seeds as they are drawn; this one found it before. */
 const drawn = (seed: number): SimFinder => ({ sim: "drawn", seeds: [seed] });
 
-const copies = inFile("crdt/duplicates.ts");
+const copies = inFile("crdt/duplicates/duplicates.ts");
 const sure = inFile("src/replica/expiry/expiry-horizon.ts");
 const keeper = inFile("src/db/sql/materializer.ts");
 const changedKeys = inFile("src/replica/read/changed-keys.ts");
@@ -119,7 +119,7 @@ const outside: readonly Mutant[] = [
     { tests: "test/api/http/destroyed.test.ts", named: /whose key was destroyed/ },
     ["local.replica.owners.mustServe(write.bucket);", "local.replica.owners.mustServe();"],
   ),
-  inFile("crdt/duplicate-shares.ts")(
+  inFile("crdt/duplicates/duplicate-shares.ts")(
     "promise-kept-hold-is-given-back",
     { tests: "test/sim/scenarios/holds.test.ts", named: /the other side gave it back/ },
     ["addedBy(b) < addedBy(a) ? b : a", "a"],

@@ -72,7 +72,7 @@ export const ofTheRemovals: readonly Mutant[] = [
   carried("move-drops-tombstones", written(/move-drops-tombstones$/), [", ...tombstonesOf(stored)]", "]"]),
   carried("move-gives-new-ids", written(/move-gives-new-ids$/), ["id: idOf(cell) }", "id: idOf(cell) + 1 }"]),
   checks("no-incarnation", written(/no-incarnation$/), ["if (!incarnations) return null;", "return null;"]),
-  inFile("crdt/incarnation.ts")("inherits-one-incarnation", written(/inherits-one-incarnation$/), [
+  inFile("crdt/ttl/incarnation.ts")("inherits-one-incarnation", written(/inherits-one-incarnation$/), [
     "found.slice(0, INCARNATIONS_MAX)",
     "found.slice(0, 1)",
   ]),

@@ -8,9 +8,9 @@ const MODEL = law(/never oversold/);
 
 const opening = (named: RegExp): Finder => ({ tests: "test/sim/scenarios/new-stock.test.ts", named });
 
-const merge = inFile("crdt/escrow-merge.ts");
-const counter = inFile("crdt/escrow-counter.ts");
-const duplicates = inFile("crdt/duplicate-shares.ts");
+const merge = inFile("crdt/escrow/escrow-merge.ts");
+const counter = inFile("crdt/escrow/escrow-counter.ts");
+const duplicates = inFile("crdt/duplicates/duplicate-shares.ts");
 const transfers = inFile("src/replica/escrow/share-transfers.ts");
 const exchange = inFile("src/replica/escrow/share-exchange.ts");
 
@@ -32,7 +32,7 @@ export const ofTheShares: readonly Mutant[] = [
     "const unmerged = duplicates;",
   ]),
   counter("share-merged-loses-hold", MODEL, [" || isMergedInto(name, share)", ""]),
-  inFile("crdt/taken-stock.ts")("share-merged-is-taken-twice", law(/delete/), [
+  inFile("crdt/escrow/taken-stock.ts")("share-merged-is-taken-twice", law(/delete/), [
     "if (merging.some((into) => isMergedInto(name, into))) return;",
     "",
   ]),
@@ -40,7 +40,7 @@ export const ofTheShares: readonly Mutant[] = [
     " || isMergedIn(cells, value)",
     "",
   ]),
-  inFile("crdt/escrow-opening.ts")("stock-creations-add-up", opening(/one initial value/), [
+  inFile("crdt/escrow/escrow-opening.ts")("stock-creations-add-up", opening(/one initial value/), [
     "shares.length < 2 || !shares.some(isUnopened)",
     "true",
   ]),

@@ -1,10 +1,10 @@
-// Mistakes in the rules of TTLs (crdt/ttl.ts).
+// Mistakes in the rules of TTLs (crdt/ttl/ttl.ts).
 
 import { inFile, type Mutant } from "./mutant.ts";
 
 const rule = (named: RegExp) => ({ tests: "test/crdt/lifetimes.test.ts", named });
-const expiries = inFile("crdt/value-expiries.ts");
-const write = inFile("crdt/ttl-write.ts");
+const expiries = inFile("crdt/ttl/value-expiries.ts");
+const write = inFile("crdt/ttl/ttl-write.ts");
 
 export const ofTheTtls: readonly Mutant[] = [
   expiries("ttl-takes-later-writes", rule(/accepted after its end/), [

@@ -4,7 +4,7 @@ import type { Finder, Mutant } from "./mutant.ts";
 import { inFile } from "./mutant.ts";
 
 const BY_MAP: Finder = { laws: "map" };
-const vectors = inFile("crdt/version-vector.ts");
+const vectors = inFile("crdt/vectors/version-vector.ts");
 const dots = inFile("crdt/dot.ts");
 const codec = inFile("crdt/codec.ts");
 const contents = inFile("crdt/content.ts");

@@ -3,9 +3,9 @@
 import type { Finder, Mutant } from "./mutant.ts";
 import { inFile } from "./mutant.ts";
 
-const digest = inFile("crdt/vector-digest.ts");
-const short = inFile("crdt/short-vectors.ts");
-const settled = inFile("crdt/settled.ts");
+const digest = inFile("crdt/vectors/vector-digest.ts");
+const short = inFile("crdt/vectors/short-vectors.ts");
+const settled = inFile("crdt/vectors/settled.ts");
 
 const inShortForm = (named: RegExp): Finder => ({ tests: "test/crdt/short-vectors.test.ts", named });
 const byComparing: Finder = { tests: "test/crdt/version-vector.test.ts", named: /changes neither/ };

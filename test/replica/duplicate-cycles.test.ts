@@ -9,7 +9,7 @@ import { joinReceipts, noteTaken, receiptOf } from "../../src/replica/idempotenc
 import { resolveDuplicateCycles } from "../../src/replica/idempotency/duplicate-cycles.ts";
 import type { Receipt } from "../../src/replica/idempotency/receipts.ts";
 
-// Rule 4 of crdt/duplicates.ts for requests that write several places. The reference is the same history with one
+// Rule 4 of crdt/duplicates/duplicates.ts for requests that write several places. The reference is the same history with one
 // record for each place, where receipts leave no doubt about what replaced what.
 
 /** A place is a field, or an element of the set `s` if its name begins with "e". */

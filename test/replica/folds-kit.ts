@@ -21,7 +21,7 @@ import {
   withoutHidden,
 } from "../../crdt/index.ts";
 import { stampOfPlan } from "../../crdt/replicas.test-kit.ts";
-import type { RecordPlan } from "../../crdt/ttl-write.ts";
+import type { RecordPlan } from "../../crdt/ttl/ttl-write.ts";
 import { type ActorId, makeActorId, parseNodeId } from "../../src/kernel/ids.ts";
 import type { ClientWrite } from "../../src/replica/api.ts";
 import { planExactly } from "../../src/replica/write/exact-plan.ts";

@@ -54,7 +54,7 @@ export function joinedCells(stored: readonly Cell[]): readonly Cell[] {
   return cells.map((cell): Cell | StockCell => (inStock.has(cell) ? { ...cell, isInStock: true } : cell));
 }
 
-/** A count that is read as a part of the bounded counter at its path (crdt/escrow-plain-counts.ts). */
+/** A count that is read as a part of the bounded counter at its path (crdt/escrow/escrow-plain-counts.ts). */
 interface StockCell extends Cell {
   readonly isInStock: true;
 }

@@ -2,7 +2,7 @@ import { boundedIn, type Dot, type Row, samePath } from "../../../crdt/index.ts"
 import type { ClientWrite } from "../types/records.ts";
 import type { ReplicaSet } from "../types/replica-set.ts";
 
-// Pure: tells the operations that create counters with bounds how these counters are opened (crdt/escrow-opening.ts).
+// Pure: tells the operations that create counters with bounds how these counters are opened (crdt/escrow/escrow-opening.ts).
 
 type Op = ClientWrite["ops"][number];
 

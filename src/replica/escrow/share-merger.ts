@@ -10,7 +10,7 @@ import { ignoreTransient, isTransient } from "../types/transient-errors.ts";
 import type { Pipeline } from "../write/pipeline.ts";
 import { mergeBucket } from "./merge-index.ts";
 
-// Merges this node's shares of bounded counters in the background (crdt/escrow-merge.ts). A round reads the records,
+// Merges this node's shares of bounded counters in the background (crdt/escrow/escrow-merge.ts). A round reads the records,
 // waits until all owners have everything that this node had then, and takes one step in each record. The step's commit
 // queues the record again.
 

@@ -34,7 +34,7 @@ import { ShareMerger } from "./share-merger.ts";
 import { explainRefusal, shortageIn, sumOf, waitingIn } from "./share-shortage.ts";
 import { StockWatch } from "./stock-watch.ts";
 
-// Decides when shares of bounded counters move (crdt/escrow-counter.ts): for a write that needs more than this node's
+// Decides when shares of bounded counters move (crdt/escrow/escrow-counter.ts): for a write that needs more than this node's
 // share, as a prefetch, and when the node leaves. share-exchange.ts carries out each transfer.
 
 /** After a request that got nothing, prefetching pauses for this long. */

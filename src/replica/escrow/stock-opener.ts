@@ -13,7 +13,7 @@ import type { VectorWaiters } from "../types/waiters.ts";
 import type { Pipeline } from "../write/pipeline.ts";
 import type { Counter } from "./share-handoff.ts";
 
-// Opens the counters with bounds that this node has created (crdt/escrow-opening.ts): right after the creation, and again
+// Opens the counters with bounds that this node has created (crdt/escrow/escrow-opening.ts): right after the creation, and again
 // when a sale needs the stock. If both fail, share-merger.ts opens the counter once all owners have it.
 
 /** The pause between queries to a peer that doesn't have the counter yet, or has no link. */

@@ -52,7 +52,7 @@ async function indexMarkedRows({ store, owners, env }: RestoreOptions): Promise<
 const COUNTER_TAG = tagOf("type", "counter");
 
 /** Earlier releases saw a clash in a Redis number that is stored as two types (core/conflicts/redis-numbers.ts), and
- *  in a bounded counter with plain counts (crdt/escrow-plain-counts.ts). No write would remove such an entry, because the
+ *  in a bounded counter with plain counts (crdt/escrow/escrow-plain-counts.ts). No write would remove such an entry, because the
  *  row has no conflict before or after the write. This reads only the rows whose conflict has a counter. */
 async function dropJoinedNumbers(store: Store): Promise<void> {
   const range = { order: "key", tags: [COUNTER_TAG], ...PAGE } as const;

@@ -13,7 +13,7 @@ import type { RowKey } from "../../storage/store.ts";
 import type { GcWrite, PlannedEntry } from "../types/records.ts";
 import type { FoldSchedule } from "./fold-schedule.ts";
 
-// The collector's writes that fold counters (crdt/fold-plan.ts). `stable` is a vector that all owners have.
+// The collector's writes that fold counters (crdt/folds/fold-plan.ts). `stable` is a vector that all owners have.
 
 export const FOLDED = { author: "starling", reason: "the counts of old runs are folded into one sum" };
 

@@ -35,7 +35,7 @@ import { INDEX_PAGE, tombstoneRowOf } from "./tombstone-index.ts";
 // until it has stopped writing and has handed over its writes, or is no longer a member.
 //
 // The first round also serves to fold counters: one such round precedes a fold intent, and another precedes its fold
-// (crdt/fold-plan.ts).
+// (crdt/folds/fold-plan.ts).
 
 export const COLLECTED = { author: "starling", reason: "all owners have its delete" };
 

@@ -40,7 +40,7 @@ import { receiptRow } from "./receipts.ts";
 // Deduplication by idempotency key: a request with an `Idempotency-Key` is applied once, wherever it is retried. Its
 // entry carries the key, and each node that applies the entry stores a receipt next to the record, so that it doesn't
 // accept the request again. Nodes that can't reach each other may all accept the request. Their writes are then
-// duplicates of one value (crdt/duplicates.ts).
+// duplicates of one value (crdt/duplicates/duplicates.ts).
 
 /** Identifies a request at a record. The same idempotency key at another record is a different request. */
 function requestAt(record: RowKey, { id }: IdempotencyKey): string {

@@ -3,7 +3,7 @@ import { dotKey, letStand, placeOfValue, tanglesIn } from "../../../crdt/index.t
 import { groupsOf, REMOVED_MAX, type Receipt, type ReceiptDuplicate } from "./receipt-fields.ts";
 
 // Cycle detection among duplicate requests that replaced each other at different nodes, so that not all of their values
-// vanish (rule 4 in crdt/duplicates.ts).
+// vanish (rule 4 in crdt/duplicates/duplicates.ts).
 //
 // Each place (a register, a flag or an element of a set) is decided separately. A superseded value stays visible if it
 // is in a *closed cycle*: every request that replaced it there, directly or not, was in turn replaced by it. A removal,

@@ -6,7 +6,7 @@ import { writePath } from "./receipt-fields.ts";
 // The digest by which nodes find out whether they have derived the same values from one request.
 //
 // For example, three nodes accept the merge patch {"b":1} with one idempotency key. Two of them had {"a":1}, and write
-// {"a":1,"b":1}. Their digests are equal, so their entries are duplicates (crdt/duplicates.ts). The third had {"a":2},
+// {"a":1,"b":1}. Their digests are equal, so their entries are duplicates (crdt/duplicates/duplicates.ts). The third had {"a":2},
 // and its result is an ordinary concurrent value. Entries and receipts carry the digest, because a value may have been
 // removed by the time that its duplicate arrives.
 //

@@ -11,7 +11,7 @@ import { RUNS_PAGE, type RunsPage } from "./messages.ts";
 import { VectorDiffRequest } from "./vector-diff.ts";
 
 // Encodes the version vectors that a replica sends, and decodes those that it receives. Nodes send each other the short
-// form (crdt/short-vectors.ts).
+// form (crdt/vectors/short-vectors.ts).
 
 /** The feature with which a node announces in the handshake that it reads the short form. Without it, 0.2.0 would
  *  use calls that no longer exist. */

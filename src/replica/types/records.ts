@@ -61,7 +61,7 @@ export interface ClientWrite extends IdempotentWrite, Authorship {
   readonly named?: NamedWrite;
   /** By the names of escrow shares, the version of the last count that the writer saw (escrow/moved-shares.ts). */
   readonly seenCounts?: ReadonlyMap<string, number>;
-  /** The bounded counters that this write creates need no majority (crdt/escrow-opening.ts), because the writer knows
+  /** The bounded counters that this write creates need no majority (crdt/escrow/escrow-opening.ts), because the writer knows
    *  that there is no rival. */
   readonly stockOpening?: "at once";
   /** The paths of the bounded counters that earlier writes of the same atomic batch create in this record. */

@@ -32,7 +32,7 @@ export interface JournalBody {
   readonly taken?: JournalTaken;
 }
 
-/** What a delete has taken so far (crdt/taken-stock.ts). The amounts are decimal integers. */
+/** What a delete has taken so far (crdt/escrow/taken-stock.ts). The amounts are decimal integers. */
 interface JournalTaken {
   readonly path: readonly string[];
   readonly amount: string;

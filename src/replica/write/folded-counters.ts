@@ -21,7 +21,7 @@ import { ProblemError } from "../../kernel/problem-error.ts";
 import type { ClientWrite } from "../types/records.ts";
 
 // What a client's write must do if a counter of its record has a fold or a fold intent, and the errors if it can't
-// (crdt/fold-removal.ts).
+// (crdt/folds/fold-removal.ts).
 
 type Ops = readonly (Op | BackOp)[];
 

@@ -20,7 +20,7 @@ export function countsSince(settings: ReadonlyMap<string, string>): number {
   return Number(settings.get(SETTING) ?? 0);
 }
 
-/** Says which runs' shares of bounded counters this node may spend (crdt/escrow-counter.ts). This disk has the writes
+/** Says which runs' shares of bounded counters this node may spend (crdt/escrow/escrow-counter.ts). This disk has the writes
  *  that spent the shares of earlier runs, unless it was rolled back or wiped. In that case, other nodes may have writes
  *  that it has lost, or no node does. So these shares are frozen until each other owner has shown that it has no more
  *  of the earlier runs than this disk. If one owner does have more, all earlier runs are fenced permanently. No replica

@@ -3,7 +3,7 @@ import { SimCluster } from "../cluster.ts";
 import { sendJson } from "../homes.ts";
 import { allReady, del, everywhere, ops, said } from "./kit.ts";
 
-// Bounded counters that are created concurrently, and while nodes are away (crdt/escrow-opening.ts).
+// Bounded counters that are created concurrently, and while nodes are away (crdt/escrow/escrow-opening.ts).
 
 const bound = (value: number): object[] => [{ op: "bound", value, min: 0 }];
 const alone = (value: number): object[] => [{ op: "bound", value, min: 0, sellAlone: true }];

@@ -67,7 +67,7 @@ export function* entriesOfLog(bytes: Uint8Array): Generator<LoggedEntry> {
   while (input.left > 0) yield { partition: input.uint(), atMs: input.uint(), body: input.bytes() };
 }
 
-/** @param parts some of the parts of a table of runs (crdt/vector-tables.ts) */
+/** @param parts some of the parts of a table of runs (crdt/vectors/vector-tables.ts) */
 export function encodeRuns(parts: readonly Uint8Array[]): Uint8Array {
   const out = new Writer();
   for (const part of parts) out.bytes(part);

@@ -1,8 +1,8 @@
 import * as atomicGroup from "../../../../crdt/atomic-group.ts";
 import * as crdtEntry from "../../../../crdt/entry.ts";
 import * as exactRemoval from "../../../../crdt/exact-removal.ts";
-import * as expiredValues from "../../../../crdt/expired-values.ts";
 import * as crdtPath from "../../../../crdt/path.ts";
+import * as expiredValues from "../../../../crdt/ttl/expired-values.ts";
 import * as bucketsSettings from "../../../../src/api/http/buckets/settings.ts";
 import * as attempts from "../../../../src/client/attempts.ts";
 import * as transport from "../../../../src/client/transport.ts";
