@@ -249,8 +249,8 @@ function duplicatesOf(
   changes = leftOf(row, row.copies?.changes ?? []),
 ): Duplicates | undefined {
   if (values.length + counts.length + changes.length === 0) return undefined;
-  // Superseded values at the same place stay visible until a caller determines what replaced them (`letStand`).
-  const visible = new Set(tanglesIn({ ...row, copies: { values, counts } }).flat());
+  // Superseded values at the same place stay visible until a caller determines what replaced them (`keepVisible`).
+  const visible = new Set(supersededGroupsIn({ ...row, copies: { values, counts } }).flat());
   const settled = values.map((value) => {
     const stands = visible.has(value);
     return value.stands === stands ? value : { ...value, stands };
@@ -264,7 +264,7 @@ function duplicatesOf(
 
 /** Groups of two or more superseded values at the same place. They may have replaced each other, or another value
  *  replaced them. */
-export function tanglesIn(row: Row): readonly (readonly DuplicatedValue[])[] {
+export function supersededGroupsIn(row: Row): readonly (readonly DuplicatedValue[])[] {
   const over = row.copies?.values.filter(({ isOver }) => isOver) ?? [];
   if (over.length < 2) return [];
   const places = new Map<string, DuplicatedValue[]>();
@@ -277,7 +277,7 @@ export function tanglesIn(row: Row): readonly (readonly DuplicatedValue[])[] {
 }
 
 /** Sets which superseded values stay visible. */
-export function letStand(row: OpenRow, isStanding: (value: DuplicatedValue) => boolean): void {
+export function keepVisible(row: OpenRow, isStanding: (value: DuplicatedValue) => boolean): void {
   if (!row.copies) return;
   const values = row.copies.values.map((value) => ({ ...value, stands: value.isOver && isStanding(value) }));
   row.copies = { ...row.copies, values };

@@ -1,7 +1,7 @@
 import type { Dot } from "../dot.ts";
 import type { Cell, Row } from "../row.ts";
 import type { Phases } from "./phases.ts";
-import type { LifeWish, SureTimes } from "./ttl-options.ts";
+import type { SureTimes, TtlOptions } from "./ttl-options.ts";
 
 // What a write does with the expired values of its record. It removes them only if no node can have extended their TTL
 // (I15). Otherwise they wait in the row, hidden.
@@ -35,7 +35,7 @@ export interface Expired {
 export const NOTHING_EXPIRED: Expired = { gone: [], waiting: [], sureMs: 0, isFull: false };
 
 /** Decides which expired values this write removes, and which must stay. */
-export function classifyExpired({ values, untilMs }: Phases, visible: Row, { nowMs, sure }: LifeWish): Expired {
+export function classifyExpired({ values, untilMs }: Phases, visible: Row, { nowMs, sure }: TtlOptions): Expired {
   if (visible === values) return NOTHING_EXPIRED;
   const expired = [...values.cells].filter(([key]) => !visible.cells.has(key)).map(([, cell]) => cell);
   if (expired.length === 0) return NOTHING_EXPIRED;

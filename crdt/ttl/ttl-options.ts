@@ -4,7 +4,7 @@ import type { BackOp, Op } from "../write.ts";
 // What a write asks for the expiry of its record, and what its node knows of the time.
 
 /** The TTL options of a write. */
-export interface LifeWish {
+export interface TtlOptions {
   /** The time that decides which values have expired for this write. */
   readonly nowMs: number;
   /** Returns the times that are certain. Called only if a value has expired. If absent, `nowMs` is certain, and no node
@@ -15,7 +15,7 @@ export interface LifeWish {
   /** The expiry of a record that this write creates, if `endMs` is absent. */
   readonly firstEndMs?: number;
   /** True if the write repeats existing values, so it continues the record instead of creating it. */
-  readonly goesOn?: boolean;
+  readonly continuesRecord?: boolean;
   /** The write restores these values, or resolves a conflict in their favour. Its values get their lifetimes, and their
    *  expiry unless there is an `endMs`. If the list is empty, they begin a lifetime. No other value's TTL changes. */
   readonly repeats?: readonly Cell[] | undefined;

@@ -10,7 +10,7 @@ import { classifyExpired, type Expired, NOTHING_EXPIRED, TooManyLives } from "./
 import { isWholeValue, joinLifetimes, type Lifetime, lifetimeIdsOf, NEW_LIFETIME, writtenMsOf } from "./lifetime.ts";
 import { NEVER, phaseAt } from "./phases.ts";
 import { appliesTo, type Life, lifeOf, neededUntilMs } from "./ttl.ts";
-import { type LifeWish, replacesRecord } from "./ttl-options.ts";
+import { replacesRecord, type TtlOptions } from "./ttl-options.ts";
 import { endOfChange, type TtlChange, ValueExpiries } from "./value-expiries.ts";
 
 // TTLs on the write path: the lifetimes of the values that a write adds, and its change of the TTL (ttl.ts, rules 1 and
@@ -34,7 +34,7 @@ export interface RecordPlan extends Planned {
 
 /** A write whose operations are planned. */
 interface Draft {
-  readonly ttl: LifeWish;
+  readonly ttl: TtlOptions;
   readonly seen: Seen;
   readonly plan: Planned;
   /** The values that readers see before the write. */
@@ -60,13 +60,13 @@ export function planRecord(
   ops: readonly (Op | BackOp)[],
   given: Seen,
   actor: ActorId,
-  ttl: LifeWish,
+  ttl: TtlOptions,
 ): RecordPlan {
   const life = lifeOf(row);
   const shown = life ? phaseAt(life, ttl.nowMs).row : row;
   const seen = life && given !== "blind" ? withoutDots(given, dotsOf(findCells(row, "expiry"))) : given;
   const plan = planWrite(shown, ops, seen, actor);
-  const beginsLifetime = shown.cells.size === 0 || (!ttl.goesOn && ops.some(replacesRecord));
+  const beginsLifetime = shown.cells.size === 0 || (!ttl.continuesRecord && ops.some(replacesRecord));
   const hasTtl = life !== null || ttl.endMs !== undefined || ttl.firstEndMs !== undefined;
   // Most writes end here: a PUT without a TTL stores nothing about its lifetime.
   if (!hasTtl && beginsLifetime && plan.adds.every(isWholeValue)) return plan;
@@ -110,7 +110,7 @@ function effectOf(draft: Draft): Effect {
 }
 
 /** A value that shows may also have lifetimes that have ended. */
-function running(lifetimes: readonly Lifetime[], { nowMs }: LifeWish): Lifetime[] {
+function running(lifetimes: readonly Lifetime[], { nowMs }: TtlOptions): Lifetime[] {
   return lifetimes.filter(({ endMs }) => endMs > nowMs);
 }
 
@@ -187,7 +187,7 @@ function idleChanges(
   { values, expiries }: Life,
   changes: readonly TtlChange[],
   stays: (value: Cell) => boolean,
-  { nowMs, sure }: LifeWish,
+  { nowMs, sure }: TtlOptions,
 ): TtlChange[] {
   const past = changes.filter((change) => neededUntilMs(change) <= nowMs);
   if (past.length === 0) return [];

@@ -11,7 +11,7 @@ import {
 import type { Row } from "../../crdt/row.ts";
 import { classifyExpired, NOTHING_EXPIRED, TooManyLives } from "../../crdt/ttl/expired-values.ts";
 import { NEVER, phaseAt } from "../../crdt/ttl/phases.ts";
-import { type LifeWish, replacesRecord } from "../../crdt/ttl/ttl-options.ts";
+import { replacesRecord, type TtlOptions } from "../../crdt/ttl/ttl-options.ts";
 import type { RecordPlan } from "../../crdt/ttl/ttl-write.ts";
 import { type BackOp, type Op, planWrite, type Seen } from "../../crdt/write.ts";
 import type { ActorId } from "../../src/kernel/ids.ts";
@@ -28,7 +28,7 @@ export function planByDots(
   ops: readonly (Op | BackOp)[],
   seen: Seen,
   actor: ActorId,
-  ttl: LifeWish,
+  ttl: TtlOptions,
 ): RecordPlan {
   const lifetime = lifeByDots(row);
   if (!lifetime && ttl.endMs === undefined && ttl.firstEndMs === undefined) return planWrite(row, ops, seen, actor);
@@ -41,7 +41,7 @@ export function planByDots(
   // A client that names an expired value has read it at another node, whose clock may be right.
   const waiting = expired.waiting.filter((dot) => !removed.has(dotKey(dot)));
   const left = [...values.cells.values()].map(({ dot }) => dot).filter((dot) => !removed.has(dotKey(dot)));
-  const begins = values.cells.size === 0 || (!ttl.goesOn && ops.some(replacesRecord));
+  const begins = values.cells.size === 0 || (!ttl.continuesRecord && ops.some(replacesRecord));
   const end = nextEnd({ life: lifetime, nowMs: ttl.nowMs, left, adds, seen: known, begins }, ttl);
   const added: Add[] = end ? [endCell(end.atMs, end.covers, adds.length)] : [];
   const isInExpiredSet = lifetime === null || areInExpiredSets(lifetime, waiting);
@@ -105,7 +105,7 @@ interface Change {
 /** The expiry that a write adds, or null if it adds none. */
 function nextEnd(
   { life: lifetime, nowMs, left, adds, seen, begins }: Change,
-  { endMs, firstEndMs, repeats }: LifeWish,
+  { endMs, firstEndMs, repeats }: TtlOptions,
 ): NextEnd | null {
   if (repeats?.length && endMs === undefined) {
     const lastMs = repeats.reduce((last, { dot }) => Math.max(last, lifetime?.untilMs(dot) ?? NEVER), 0);

@@ -57,7 +57,7 @@ function mergedOnce(): { readonly before: Row; readonly after: Row; readonly sec
   const run = new Run(node, 1, disk);
   run.write({ op: "increment", by: 5n });
   const [before, second] = [disk.row, present(run.cells.at(-1), "the second run has a share")];
-  run.isLevel = true;
+  run.isCaughtUp = true;
   for (let step = 0; step < 3; step++) run.write({ op: "merge", stable: run.cells });
   expect([run.cells.length, countersToMerge(disk.row, node)]).toEqual([1, []]);
   return { before, after: disk.row, second };
@@ -82,7 +82,7 @@ describe("a merge of shares", () => {
     old.hear(first);
     const run = new Run(b, 2, disk);
     run.write({ op: "increment", by: 5n }, "delivery");
-    run.isLevel = true;
+    run.isCaughtUp = true;
     for (let step = 0; step < 3; step++) run.write({ op: "merge", stable: run.cells });
     old.write({ op: "increment", by: 5n }, "delivery");
     run.hear(old);

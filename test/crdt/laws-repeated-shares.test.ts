@@ -61,7 +61,7 @@ class Node {
     this.actor = ACTORS[id] as (typeof ACTORS)[number];
   }
 
-  readonly #hasAllHeard = (dot: Dot): boolean =>
+  readonly #isStable = (dot: Dot): boolean =>
     this.shown.size === NODES.length - 1 && [...this.shown.values()].every((vector) => vector.covers(dot));
 
   /** Returns false where the request counts already. Throws OutOfBounds.
@@ -72,7 +72,7 @@ class Node {
       this.row,
       [slot ? { path: [], slot } : { path: [], removeAll: true }],
       (run) => run === this.actor,
-      this.#hasAllHeard,
+      this.#isStable,
     );
     const { adds, removes } = planWrite(withoutDuplicates(this.row), ops, "blind", this.actor);
     if (adds.length + removes.length === 0) return false;

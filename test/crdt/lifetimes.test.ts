@@ -15,7 +15,6 @@ import {
   idOfDot,
   incarnationsAfter,
   isPresent,
-  type LifeWish,
   largeCells,
   lifeOf,
   NEVER,
@@ -26,6 +25,7 @@ import {
   plainValues,
   planRecord,
   type Row,
+  type TtlOptions,
   withIncarnations,
   withLifetimes,
   withoutHidden,
@@ -69,7 +69,7 @@ class Node {
     return this.replica.row("k");
   }
 
-  write(nowMs: number, ops: readonly Op[], wish: Partial<LifeWish> = {}): this {
+  write(nowMs: number, ops: readonly Op[], wish: Partial<TtlOptions> = {}): this {
     const { actor, state } = this.replica;
     const ttl = { nowMs, sure: unsure, ...wish };
     const plan = this.level === 6 ? planRecord : planByDots;
@@ -109,7 +109,7 @@ function sync(...nodes: Node[]): void {
 }
 
 /** Two nodes that both have what these operations write at the time 0. */
-function sharing(ops: readonly Op[], wish: Partial<LifeWish> = {}): [Node, Node] {
+function sharing(ops: readonly Op[], wish: Partial<TtlOptions> = {}): [Node, Node] {
   const nodes: [Node, Node] = [new Node("eu").write(0, ops, wish), new Node("us")];
   sync(...nodes);
   return nodes;

@@ -93,10 +93,10 @@ export class Run {
   readonly disk: Disk;
   readonly shownAtStart = new Map<NodeId, VersionVector>();
   /** What each other node had when this one had all of it. */
-  readonly levelled = new Map<NodeId, VersionVector>();
+  readonly caughtUpWith = new Map<NodeId, VersionVector>();
   /** Requests for transfers that this run has received. It may answer each of them at any time, and again. */
   readonly asked: SlotOp[] = [];
-  isLevel = false;
+  isCaughtUp = false;
   #round: { readonly stable: readonly Cell[]; readonly vector: VersionVector } | null = null;
 
   constructor(node: NodeId, startMs: number, disk: Disk) {
@@ -114,10 +114,10 @@ export class Run {
   }
 
   readonly mayCountFor = (run: ActorId): boolean =>
-    run === this.actor || (nodeOfActor(run) === this.node && this.isLevel && startOfActor(run) >= this.disk.since);
+    run === this.actor || (nodeOfActor(run) === this.node && this.isCaughtUp && startOfActor(run) >= this.disk.since);
 
   #haveAll(has: (vector: VersionVector) => boolean): boolean {
-    return this.levelled.size === NODES.length - 1 && [...this.levelled.values()].every(has);
+    return this.caughtUpWith.size === NODES.length - 1 && [...this.caughtUpWith.values()].every(has);
   }
 
   /** Returns false if nothing was written. Throws OutOfBounds. */
@@ -149,16 +149,16 @@ export class Run {
       if (nodeOfActor(entry.actor) === this.node) disk.since = Math.max(disk.since, startOfActor(entry.actor) + 1);
       disk.apply(entry);
     }
-    if (!only) this.levelled.set(node, theirs.state.vector.copy());
+    if (!only) this.caughtUpWith.set(node, theirs.state.vector.copy());
     const hasOwnOf = (shown: VersionVector): boolean =>
       shown.entries().every(([run, seq]) => nodeOfActor(run) !== this.node || disk.state.vector.seq(run) >= seq);
-    this.isLevel ||= this.shownAtStart.size === NODES.length - 1 && [...this.shownAtStart.values()].every(hasOwnOf);
+    this.isCaughtUp ||= this.shownAtStart.size === NODES.length - 1 && [...this.shownAtStart.values()].every(hasOwnOf);
   }
 
   /** Ends the round of merging if all owners have caught up, and begins the next one. Returns true if it wrote. */
   merge(): boolean {
     const round = this.#round;
-    if (!this.isLevel || (round && !this.#haveAll((vector) => vector.reaches(round.vector)))) return false;
+    if (!this.isCaughtUp || (round && !this.#haveAll((vector) => vector.reaches(round.vector)))) return false;
     const fenced = (): string[] =>
       this.held.flatMap(({ run, name }) => (this.mayCountFor(run) ? [] : dotKey(name))).sort();
     const before = [clientsPartOf(this.cells), fenced()];
@@ -331,8 +331,8 @@ export class MergingShop {
     if (kept > drawn) this.rollbacks.shortened += 1;
     for (const entry of log.slice(0, kept)) disk.apply(entry);
     for (const other of others) {
-      other.levelled.delete(run.node);
-      if (!other.isLevel) other.shownAtStart.clear();
+      other.caughtUpWith.delete(run.node);
+      if (!other.isCaughtUp) other.shownAtStart.clear();
     }
     this.#restart(run, disk);
   }

@@ -1,6 +1,6 @@
 import { createHash } from "node:crypto";
 import { describe, expect, it } from "vitest";
-import type { LifeWish, Op, Seen } from "../../crdt/index.ts";
+import type { Op, Seen, TtlOptions } from "../../crdt/index.ts";
 import {
   coexistingValuesOf,
   counter,
@@ -38,7 +38,7 @@ class Node {
     this.replica = new Replica(makeActorId(parseNodeId(name), 1, 1), sha256);
   }
 
-  write(nowMs: number, ops: readonly Op[], wish: Partial<LifeWish> = {}, seen: Seen = "blind"): void {
+  write(nowMs: number, ops: readonly Op[], wish: Partial<TtlOptions> = {}, seen: Seen = "blind"): void {
     const { actor, state } = this.replica;
     const said = { nowMs, sure: unsure, ...wish };
     const { apart, ...plan } = this.#plan(this.replica.row("k"), ops, seen, actor, said);

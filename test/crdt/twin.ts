@@ -159,9 +159,9 @@ export class NaiveTwin implements Twin {
       request.ops.some((op) => op.path.length === 0 && ("removeAll" in op || op.slot.op === "assign"));
     const lastMs = Math.max(...[...visible].map(life.untilMs));
     const isMortal = Number.isFinite(lastMs);
-    const goesOn = endMs === undefined && !begins && isMortal && added.length > 0;
+    const continuesRecord = endMs === undefined && !begins && isMortal && added.length > 0;
     const said = endMs === undefined && begins ? firstEndMs : endMs;
-    const atMs = goesOn ? lastMs : said;
+    const atMs = continuesRecord ? lastMs : said;
     const hadEnd = life.ends.some((end) => timeOf(end) > nowMs);
     const isSaid = atMs === null ? left.length > 0 && hadEnd : atMs !== undefined && left.length + added.length > 0;
     for (const end of life.ends) {

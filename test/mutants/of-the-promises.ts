@@ -50,7 +50,7 @@ const ofRequests: readonly Mutant[] = [
   inFile("src/replica/write/client-plan.ts")(
     "promise-rights-before-all-have-heard",
     { tests: "test/sim/scenarios/repeated-bounds.test.ts", named: /is sold once: a delivery/ },
-    ["(dot) => hasAllHeard(place.partition, dot)", "(dot) => hasAllHeard(place.partition, dot) || true"],
+    ["(dot) => isStable(place.partition, dot)", "(dot) => isStable(place.partition, dot) || true"],
   ),
   inFile("src/db/records/derived-write.ts")("promise-patch-ignores-its-name", drawn(1818), [
     "const idempotencyKey = local.idempotency.keyOf(",

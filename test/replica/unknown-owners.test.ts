@@ -17,7 +17,7 @@ it("nothing counts as received by all owners while there may be an unknown owner
     runs.others = () => [];
     runs.mayBeMore = () => replica.owners.mayBeMore();
     const results = (): Record<string, boolean> => ({
-      rights: runs.hasAllHeard(partition, dot),
+      rights: runs.isStable(partition, dot),
       edits: replica.documents.settled(request)(dot),
       deletions: replica.documents.isKnownToAll(request, sessionVector),
     });

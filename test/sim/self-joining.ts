@@ -91,7 +91,7 @@ export class SelfJoining {
       self: name,
       cluster: null,
       before: null,
-      isAnew: false,
+      startsNewCluster: false,
       env,
       secret,
       expected,

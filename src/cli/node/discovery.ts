@@ -20,10 +20,10 @@ import { bootstrapCluster, enterCluster } from "./enrollment.ts";
 import { lastRunOfEmptyDir } from "./last-run.ts";
 
 /** Lets a node with an empty data directory look for its cluster among the nodes that it expects.
- *  @param isAnew the operator wants a new cluster, even if there was an earlier one */
+ *  @param startsNewCluster the operator wants a new cluster, even if there was an earlier one */
 export function searchFor(
   effective: Effective,
-  isAnew: boolean,
+  startsNewCluster: boolean,
   env: ClusterDiscoveryOptions["env"],
 ): Wait<OwnCluster> {
   const { values } = effective;
@@ -32,7 +32,16 @@ export function searchFor(
   const before = lastRunOfEmptyDir(dataDir)?.cluster ?? null;
   const cluster = values["cluster.name"];
   const actions = { ...bootstrapActions(values, env), lookBack: () => signOfEarlierCluster(effective) };
-  const search = new ClusterDiscovery({ self, cluster, before, isAnew, expected, secret, ways: actions, env });
+  const search = new ClusterDiscovery({
+    self,
+    cluster,
+    before,
+    startsNewCluster,
+    expected,
+    secret,
+    ways: actions,
+    env,
+  });
   return {
     why: () => search.why,
     async poll() {
@@ -58,7 +67,7 @@ export async function joinBySecret(
     self: values["node.id"],
     cluster: values["cluster.name"],
     before: null,
-    isAnew: false,
+    startsNewCluster: false,
     expected: [{ name: null, address }],
     whySilent:
       "it has a cluster.secret_file, and the member has not proved that secret. The cluster has no secret or another one, " +

@@ -82,10 +82,10 @@ export function nodeCommand(runNode: RunNode, waitFor: WaitFor): Command {
 
 /** For settings that name the cluster. After an earlier cluster, a node without data refuses to start alone, and waits for its peers'
  *  data if it has peers. */
-async function configOfNamedCluster(effective: Effective, isAnew: boolean): Promise<Config> {
+async function configOfNamedCluster(effective: Effective, startsNewCluster: boolean): Promise<Config> {
   const config = makeConfig(effective.values, null, isLost(effective));
   const { node, cluster } = config;
-  if (isAnew || cluster.start.kind === "joined" || isInUse(node.dataDir)) return config;
+  if (startsNewCluster || cluster.start.kind === "joined" || isInUse(node.dataDir)) return config;
   const sign = await signOfEarlierCluster(effective);
   if (sign === null) return config;
   if (cluster.start.kind !== "expect" && cluster.owners.length === 1) throw new CliError(EXIT.failed, sign);
@@ -93,9 +93,9 @@ async function configOfNamedCluster(effective: Effective, isAnew: boolean): Prom
 }
 
 /** Adds what a new store would mean in this data directory. */
-function withPast(config: Config, isAnew: boolean): Config {
+function withPast(config: Config, startsNewCluster: boolean): Config {
   if (!hasRunAsMember(config.node.dataDir)) return config;
-  return { ...config, node: { ...config.node, ifStoreIsNew: isAnew ? "accepted" : "lost" } };
+  return { ...config, node: { ...config.node, ifStoreIsNew: startsNewCluster ? "accepted" : "lost" } };
 }
 
 /** Reads the settings again, ignoring changed gossip keys in the data directory: the node writes these itself, and already uses them. */
@@ -132,7 +132,7 @@ async function clusterIn(
   effective: Effective,
   self: Command,
   waitFor: WaitFor,
-  isAnew: boolean,
+  startsNewCluster: boolean,
 ): Promise<OwnCluster | null> {
   const { values } = effective;
   const dataDir = values["node.data_dir"];
@@ -140,9 +140,9 @@ async function clusterIn(
   if (own) return own;
   if (joinsByItself(values)) {
     const { searchFor } = await import("./discovery.ts");
-    return waitFor((env) => searchFor(effective, isAnew, env), configOfNode(values, "", true));
+    return waitFor((env) => searchFor(effective, startsNewCluster, env), configOfNode(values, "", true));
   }
-  if (isAnew && mayBootstrapAlone(values)) return ownCluster(dataDir);
+  if (startsNewCluster && mayBootstrapAlone(values)) return ownCluster(dataDir);
   const why = whyNotToBootstrap(effective, self);
   if (why === null) {
     await mustBeFirstCluster(effective);

@@ -14,7 +14,7 @@ export interface Situation {
   /** The cluster that this node was a member of before its data directory was emptied. */
   readonly before: string | null;
   /** An operator wants a new cluster, although there was one before. */
-  readonly isAnew: boolean;
+  readonly startsNewCluster: boolean;
   /** Any other reason not to bootstrap, such as a backup of an earlier cluster. Null: there is none; undefined: not checked yet. */
   readonly objection: string | null | undefined;
   /** The message for a missing response, if the other node is known to be running. */
@@ -107,19 +107,19 @@ function waitIfUnclear(situation: Situation): Decision | null {
 }
 
 function decideBootstrap(situation: Situation): Decision {
-  const { self, expected, before, isAnew, objection } = situation;
+  const { self, expected, before, startsNewCluster, objection } = situation;
   if (!expected.includes(self))
     return wait(
       `none of ${expected.join(", ")} knows of a cluster yet, and ${self} isn't one of them, so it doesn't bootstrap one`,
     );
   const emptied = responsesIn(situation, "none").find((response) => response.before !== null);
   const lost = before ?? emptied?.before ?? null;
-  if (lost !== null && !isAnew)
+  if (lost !== null && !startsNewCluster)
     return wait(
       `${before === null ? emptied?.node : self} was a member of ${lost}, and no node of that cluster responds. If its disk isn't mounted, mount it. If the data is lost, restore a backup, or start ${expected[0]} once with --anew to bootstrap a new cluster`,
     );
   if (expected[0] !== self) return wait(`waiting for ${expected[0]} to bootstrap the cluster`);
-  if (isAnew) return { kind: "found" };
+  if (startsNewCluster) return { kind: "found" };
   if (objection === undefined) return { kind: "look-back" };
   return objection === null ? { kind: "found" } : wait(objection);
 }

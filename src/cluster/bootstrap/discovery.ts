@@ -36,7 +36,7 @@ export interface BootstrapActions {
 }
 
 export interface ClusterDiscoveryOptions
-  extends Pick<Situation, "self" | "cluster" | "before" | "isAnew" | "whySilent"> {
+  extends Pick<Situation, "self" | "cluster" | "before" | "startsNewCluster" | "whySilent"> {
   readonly env: Pick<Env, "clock" | "sha256" | "aead" | "secretBytes" | "log">;
   readonly secret: () => string | null;
   readonly expected: readonly Expected[];
@@ -79,7 +79,7 @@ export class ClusterDiscovery {
   }
 
   async #runRound(): Promise<boolean> {
-    const { self, cluster, before, isAnew, whySilent, ways: actions, env } = this.#options;
+    const { self, cluster, before, startsNewCluster, whySilent, ways: actions, env } = this.#options;
     const responses = new Map<string, BootstrapResponse | null>();
     const expected = await this.#identify(responses);
     let objection: string | null | undefined;
@@ -89,7 +89,7 @@ export class ClusterDiscovery {
         self,
         cluster,
         before,
-        isAnew,
+        startsNewCluster,
         whySilent,
         expected: names,
         answers: responses,

@@ -154,7 +154,7 @@ async function patchOnce(
       const seen = terms.seen === "blind" && unseen.size > 0 ? allBut(row, unseen) : terms.seen;
       const life = terms.life === undefined ? "kept" : terms.life;
       // A patch of a register writes the whole value, but is an operation on the record, also if it has a TTL.
-      const request: ClientWrite = { ...requestOf(key, ops, { ...terms, seen, guard, life }), goesOn: true };
+      const request: ClientWrite = { ...requestOf(key, ops, { ...terms, seen, guard, life }), continuesRecord: true };
       return await writeForClient(
         local,
         context,

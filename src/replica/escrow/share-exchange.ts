@@ -93,7 +93,7 @@ export class ShareExchange {
     const { owners, pipeline } = this.#options;
     const all = sumOf(held, side);
     const even = all > 0n ? all / BigInt(Math.max(1, owners.all.length)) : 0n;
-    const needed = pipeline.runs.isLevel() ? even : this.#demand.touch(counter)[side];
+    const needed = pipeline.runs.isCaughtUp() ? even : this.#demand.touch(counter)[side];
     return needed < even ? needed : even;
   }
 
@@ -113,7 +113,7 @@ export class ShareExchange {
     if (rights.length === 0) return rights;
     const { runs } = this.#options.pipeline;
     const { partition } = this.#options.pipeline.place(counter);
-    return rights.filter(({ since }) => !runs.hasAllHeard(partition, since));
+    return rights.filter(({ since }) => !runs.isStable(partition, since));
   }
 
   /** Concurrent callers with the same id share one request. */
@@ -172,12 +172,12 @@ export class ShareExchange {
   async #regainEarlierShares(held: readonly Held[]): Promise<boolean> {
     const { pipeline, peers, env } = this.#options;
     const own = held.filter(({ run }) => pipeline.runs.isOwn(run));
-    if (own.length === 0 || pipeline.runs.isLevel()) return false;
+    if (own.length === 0 || pipeline.runs.isCaughtUp()) return false;
     const untilMs = env.clock.monotonicMs() + RPC_TIMEOUT_MS;
     const mayCome = (): boolean =>
       env.clock.monotonicMs() < untilMs &&
       peers.outgoing.every(({ shownAtStart, failedDials }) => shownAtStart !== null || failedDials < DIALS_UNTIL_DOWN);
-    while (!pipeline.runs.isLevel() && mayCome()) await sleep(env.timers, POLL_MS);
+    while (!pipeline.runs.isCaughtUp() && mayCome()) await sleep(env.timers, POLL_MS);
     return own.some(this.isOwn);
   }
 

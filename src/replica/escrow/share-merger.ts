@@ -80,7 +80,7 @@ export class ShareMerger {
   async #step(): Promise<number> {
     const { pipeline } = this.#options;
     if (!this.#round && this.#queue.size === 0 && !this.#needsScan && this.#scanned === undefined) return IDLE_MS;
-    if (!pipeline.runs.isLevel()) return POLL_MS;
+    if (!pipeline.runs.isCaughtUp()) return POLL_MS;
     this.#round ??= await this.#begin();
     const { requests, vectors } = this.#round;
     if (![...vectors].every(([partition, vector]) => pipeline.runs.hasAllReached(partition, vector))) return POLL_MS;

@@ -144,11 +144,11 @@ export class EscrowTransfers {
       this.#hasAny && sent.some(mayMissShares)
         ? await Promise.all(sent.map((request) => withSeenCounts(store, pipeline, request)))
         : sent;
-    const { wasLevel } = pipeline.runs;
+    const { wasCaughtUp } = pipeline.runs;
     const results = await pipeline.write(requests, isAtomic);
     for (const [at, request] of requests.entries()) this.#afterWrite(request, results[at]);
     if (!shortageIn(results)) return results;
-    if (isAtomic) return this.#retryWithTransfers(requests, true, results, wasLevel);
+    if (isAtomic) return this.#retryWithTransfers(requests, true, results, wasCaughtUp);
     return Promise.all(
       results.map(async (result, at) => {
         if (!(result instanceof OutOfBounds)) return result;
@@ -156,31 +156,31 @@ export class EscrowTransfers {
           [present(requests[at], "a result is of a request")],
           false,
           [result],
-          wasLevel,
+          wasCaughtUp,
         );
         return again ?? result;
       }),
     );
   }
 
-  /** @param wasLevel false if the shares of earlier runs may still have been out of use when the requests were
+  /** @param wasCaughtUp false if the shares of earlier runs may still have been out of use when the requests were
    *  refused */
   async #retryWithTransfers(
     requests: readonly ClientWrite[],
     isAtomic: boolean,
     refused: readonly (Accepted | Error)[],
-    wasLevel: boolean,
+    wasCaughtUp: boolean,
   ): Promise<(Accepted | Error)[]> {
     const { clock } = this.#options.env;
     const untilMs = clock.monotonicMs() + FIND_MS;
     const { runs } = this.#options.pipeline;
     let results = [...refused];
-    let hadOwn = wasLevel;
+    let hadOwn = wasCaughtUp;
     for (let short = shortageIn(results); short; short = shortageIn(results)) {
       const { bucket, key } = present(requests[short.at], "one of them was refused");
       const outcome = await this.#obtain({ bucket, key, path: short.refusal.path }, short.refusal, untilMs);
-      const hasFound = outcome === "received" || (!hadOwn && runs.wasLevel);
-      hadOwn = runs.wasLevel;
+      const hasFound = outcome === "received" || (!hadOwn && runs.wasCaughtUp);
+      hadOwn = runs.wasCaughtUp;
       // A request with an idempotency key may have been applied at the node that was called. If so, its entry has
       // arrived by now.
       if (hasFound || requests.some(({ idempotencyKey }) => idempotencyKey)) {
@@ -215,7 +215,7 @@ export class EscrowTransfers {
       },
     });
     for (;;) {
-      const { wasLevel } = pipeline.runs;
+      const { wasCaughtUp } = pipeline.runs;
       try {
         const writes = await pipeline.runProgram({ keys, run: (rows) => run(stoppingIfShort(rows)) });
         for (const { request, accepted } of writes) this.#afterWrite(request, accepted);
@@ -223,7 +223,7 @@ export class EscrowTransfers {
       } catch (error) {
         if (!(error instanceof Shortage)) throw error;
         const outcome = await this.#obtain(error.counter, error.refusal, untilMs);
-        if (outcome === "received" || (!wasLevel && pipeline.runs.wasLevel)) continue;
+        if (outcome === "received" || (!wasCaughtUp && pipeline.runs.wasCaughtUp)) continue;
         if (outcome === "pending") throw new Unavailable("catching-up", STILL_FETCHING);
         // A program may try thousands of counters, and must not run again for each.
         if (exhausted.size > 0 && env.clock.monotonicMs() >= untilMs) throw this.#explain(error.refusal);
@@ -279,7 +279,7 @@ export class EscrowTransfers {
    *  may be used. */
   #toPass(counter: Counter, held: readonly Held[]): Passed[] {
     const { runs } = this.#options.pipeline;
-    const own = held.filter((share) => this.exchange.isOwn(share) || (runs.isOwn(share.run) && !runs.isLevel()));
+    const own = held.filter((share) => this.exchange.isOwn(share) || (runs.isOwn(share.run) && !runs.isCaughtUp()));
     return SIDES.filter((side) => sumOf(own, side) > 0n).map((side) => ({ ...counter, side }));
   }
 
@@ -379,7 +379,7 @@ export class EscrowTransfers {
     if (held.length === 0 || this.exchange.inFlight >= PREFETCH_MAX) return;
     if (held.some(({ unopened }) => unopened)) return;
     const own = held.filter(this.exchange.isOwn);
-    if (isNew && !this.#options.pipeline.runs.isLevel()) return;
+    if (isNew && !this.#options.pipeline.runs.isCaughtUp()) return;
     for (const side of SIDES) {
       const has = sumOf(own, side);
       if (isNew && own.some(({ isOutranked, hasTransfers }) => !isOutranked || hasTransfers) && has >= 0n) continue;

@@ -94,7 +94,7 @@ export class StockReclaim {
     owners.mustServe();
     const missing = await durability.join([...Array(partitions).keys()], { among: "owners", amount: "all" }, JOIN_MS);
     if (missing.length > 0) throw refusal(`${missing.join(", ")} did not respond, or is still catching up`);
-    if (!pipeline.runs.isLevel()) throw refusal(`${owners.self} is still catching up`);
+    if (!pipeline.runs.isCaughtUp()) throw refusal(`${owners.self} is still catching up`);
   }
 
   #lostIn({

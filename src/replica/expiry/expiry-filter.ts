@@ -1,4 +1,4 @@
-import type { Dot, Life, LifeWish, Phase, Row, SureTimes } from "../../../crdt/index.ts";
+import type { Dot, Life, Phase, Row, SureTimes, TtlOptions } from "../../../crdt/index.ts";
 import {
   compareDots,
   dotKey,
@@ -112,18 +112,18 @@ export class ExpiryFilter {
   }
 
   /** The expiry that a write proposes for its record: the requested one, or else the bucket's default. */
-  proposalOf(request: ClientWrite, nowMs: number): LifeWish {
+  proposalOf(request: ClientWrite, nowMs: number): TtlOptions {
     const { bucket, life, repeats, settles = false } = request;
     const sure = (): SureTimes => this.horizonAt(request, nowMs);
     const ttlMs = this.#owners.ttls.get(bucket);
     if (life === undefined || life === "kept") {
-      const goesOn = settles || life === "kept";
-      const wish = { nowMs, sure, goesOn, repeats };
-      return ttlMs === undefined ? wish : { nowMs, sure, goesOn, repeats, firstEndMs: nowMs + ttlMs };
+      const continuesRecord = settles || life === "kept";
+      const ttlOptions = { nowMs, sure, continuesRecord, repeats };
+      return ttlMs === undefined ? ttlOptions : { nowMs, sure, continuesRecord, repeats, firstEndMs: nowMs + ttlMs };
     }
     const endMs = life && ("ttlMs" in life ? nowMs + life.ttlMs : life.untilMs);
-    const { goesOn = false, isOfSeenRecord } = request;
-    return { nowMs, sure, endMs, goesOn, repeats, isOfSeenRecord };
+    const { continuesRecord = false, isOfSeenRecord } = request;
+    return { nowMs, sure, endMs, continuesRecord, repeats, isOfSeenRecord };
   }
 }
 

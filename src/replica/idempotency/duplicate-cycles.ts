@@ -1,5 +1,5 @@
 import type { DotKey, DuplicatedValue, OpenRow, Row } from "../../../crdt/index.ts";
-import { dotKey, letStand, placeOfValue, tanglesIn } from "../../../crdt/index.ts";
+import { dotKey, keepVisible, placeOfValue, supersededGroupsIn } from "../../../crdt/index.ts";
 import { groupsOf, REMOVED_MAX, type Receipt, type ReceiptDuplicate } from "./receipt-fields.ts";
 
 // Cycle detection among duplicate requests that replaced each other at different nodes, so that not all of their values
@@ -43,10 +43,10 @@ interface Outcome {
  *  @param receipts the record's receipts; null if there are too many: then all such values are visible, and an operator
  *  sees a conflict */
 export function resolveDuplicateCycles(row: OpenRow, receipts: readonly Receipt[] | null): void {
-  const tangles = tanglesIn(row);
-  if (tangles.length === 0) return;
-  const visible = new Set((receipts && new Replacements(row, receipts).visibleIn(tangles)) ?? tangles.flat());
-  letStand(row, (value) => visible.has(value));
+  const groups = supersededGroupsIn(row);
+  if (groups.length === 0) return;
+  const visible = new Set((receipts && new Replacements(row, receipts).visibleIn(groups)) ?? groups.flat());
+  keepVisible(row, (value) => visible.has(value));
 }
 
 /** Which requests of one record may have replaced which. */
@@ -80,15 +80,15 @@ class Replacements {
   }
 
   /** The values that may be in a closed cycle. Null if finding them takes too many steps. */
-  visibleIn(tangles: readonly (readonly DuplicatedValue[])[]): DuplicatedValue[] | null {
+  visibleIn(groups: readonly (readonly DuplicatedValue[])[]): DuplicatedValue[] | null {
     const visible: DuplicatedValue[] = [];
-    for (const tangle of tangles) {
-      this.#steps += tangle.length * this.#duplicated.length;
+    for (const group of groups) {
+      this.#steps += group.length * this.#duplicated.length;
       if (this.#steps > STEPS_MAX) return null;
-      const requests = tangle.map((value) => this.#duplicated.find((request) => wrote(request, value)));
+      const requests = group.map((value) => this.#duplicated.find((request) => wrote(request, value)));
       // Receipts expire on different days. Without one of them, its request's replacements would look like removals.
       const isComplete = requests.every((request) => request !== undefined);
-      for (const [i, value] of tangle.entries())
+      for (const [i, value] of group.entries())
         if (!isComplete || this.#mayBeInClosedCycle(requests[i] as Request, this.#placeOf(value))) visible.push(value);
     }
     return this.#steps > STEPS_MAX ? null : visible;

@@ -388,19 +388,19 @@ export class Peers implements PeerHost {
 
   forgetAcknowledged(node: NodeId): void {
     this.#stability.forget(node);
-    for (const { acks, levelled, leading } of this.partitions) {
+    for (const { acks, caughtUpWith, leading } of this.partitions) {
       acks.delete(node);
       leading.delete(node);
-      levelled.delete(node);
+      caughtUpWith.delete(node);
     }
   }
 
   showed(node: NodeId, partition: number, vector: VersionVector, askedMs: number): void {
     this.acknowledge(node, partition, vector);
-    const { shown, levelled, state } = this.partition(partition);
+    const { shown, caughtUpWith, state } = this.partition(partition);
     shown.set(node, { vector, askedMs });
     // This also works under continuous writes, when the two vectors are never equal.
-    if (state.vector.reaches(vector)) levelled.set(node, vector);
+    if (state.vector.reaches(vector)) caughtUpWith.set(node, vector);
   }
 
   acknowledge(node: NodeId, partition: number, vector: VersionVector): void {

@@ -54,13 +54,13 @@ export class SyncBarrier {
           peers.outgoing.map((peer) => this.#syncWith(peer, partition, requests, untilMs).catch(ignoreTransient)),
         ),
       );
-    return requests.every((dot) => pipeline.runs.hasAllHeard(partition, dot));
+    return requests.every((dot) => pipeline.runs.isStable(partition, dot));
   }
 
   async #syncWith(peer: OutboundPeer, partition: number, requests: readonly Dot[], untilMs: number): Promise<void> {
     const { pipeline, peers, waiting, env } = this.#options;
-    const { levelled } = pipeline.partition(partition);
-    const hasReceived = (): boolean => requests.every((dot) => levelled.get(peer.node)?.covers(dot));
+    const { caughtUpWith } = pipeline.partition(partition);
+    const hasReceived = (): boolean => requests.every((dot) => caughtUpWith.get(peer.node)?.covers(dot));
     while (!hasReceived() && this.#isReachable(peer) && env.clock.monotonicMs() < untilMs) {
       if (!peer.isUp) {
         await sleep(env.timers, POLL_MS);

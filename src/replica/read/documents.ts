@@ -91,22 +91,22 @@ export class DocumentStore {
   /** Returns a predicate that is true for an edit whose base nobody will extend any more. That holds when each owner
    *  has the edit, and this node has everything that those owners had written until then. */
   settled(key: RowKey): (dot: Dot) => boolean {
-    const { stable, levelled } = this.#knownOf(key);
-    return (dot) => stable?.covers(dot) || levelled.every((vector) => vector?.covers(dot));
+    const { stable, caughtUpWith } = this.#knownOf(key);
+    return (dot) => stable?.covers(dot) || caughtUpWith.every((vector) => vector?.covers(dot));
   }
 
   /** Does each other owner have all that `vector` covers, and does this node have all that those owners had written
    *  until then? */
   isKnownToAll(key: RowKey, vector: VersionVector): boolean {
-    const { stable, levelled } = this.#knownOf(key);
-    return stable?.reaches(vector) || levelled.every((known) => known?.reaches(vector));
+    const { stable, caughtUpWith } = this.#knownOf(key);
+    return stable?.reaches(vector) || caughtUpWith.every((known) => known?.reaches(vector));
   }
 
-  #knownOf(key: RowKey): { stable: VersionVector | undefined; levelled: (VersionVector | undefined)[] } {
+  #knownOf(key: RowKey): { stable: VersionVector | undefined; caughtUpWith: (VersionVector | undefined)[] } {
     // Nothing is known of an owner that this node may have forgotten in a rollback.
-    if (this.#options.owners.mayBeMore()) return { stable: undefined, levelled: [undefined] };
-    const { levelled, stable } = this.#options.pipeline.partition(this.#options.pipeline.place(key).partition);
-    return { stable: stable?.vector, levelled: this.#options.owners.others.map(({ id }) => levelled.get(id)) };
+    if (this.#options.owners.mayBeMore()) return { stable: undefined, caughtUpWith: [undefined] };
+    const { caughtUpWith, stable } = this.#options.pipeline.partition(this.#options.pipeline.place(key).partition);
+    return { stable: stable?.vector, caughtUpWith: this.#options.owners.others.map(({ id }) => caughtUpWith.get(id)) };
   }
 
   /** Replaces parts by equivalent ones. Nothing changes for readers. Returns false if the disk was full. */

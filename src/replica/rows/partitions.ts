@@ -21,7 +21,7 @@ export interface Partition extends StoredPartition {
   /** What each other owner has acknowledged. */
   readonly acks: Map<NodeId, VersionVector>;
   /** For each other owner: the last vector that it reported in this run and that this node had already reached. */
-  readonly levelled: Map<NodeId, VersionVector>;
+  readonly caughtUpWith: Map<NodeId, VersionVector>;
   /** For each other owner: its vector at the last request in this run, and the time of that request (monotonic ms). */
   readonly shown: Map<NodeId, { readonly vector: VersionVector; readonly askedMs: number }>;
   /** The owners whose `acks` may cover entries that this node is missing. */
@@ -72,7 +72,7 @@ export async function loadPartitions(store: Store, saved: StoreState, layout: La
     damaged: new Map(),
     failedHeals: 0,
     acks: new Map(),
-    levelled: new Map(),
+    caughtUpWith: new Map(),
     shown: new Map(),
     leading: new Set(),
     stable: null,

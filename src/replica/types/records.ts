@@ -98,8 +98,8 @@ export interface ClientWrite extends IdempotentWrite, Authorship {
   readonly life?: { readonly ttlMs: number } | { readonly untilMs: number } | null | "kept" | undefined;
   /** The values were written earlier, on a device. */
   readonly offline?: OfflineWrite;
-  /** This field and the next two are as in `LifeWish`. */
-  readonly goesOn?: true;
+  /** This field and the next two are as in `TtlOptions`. */
+  readonly continuesRecord?: true;
   readonly repeats?: readonly Cell[] | undefined;
   readonly isOfSeenRecord?: (value: Cell) => boolean;
   /** The request is traced, and this is the span of its commit. */

@@ -11,7 +11,7 @@ import {
 } from "../../../crdt/index.ts";
 import { ProblemError } from "../../kernel/problem-error.ts";
 import { type ClientWrite, hasSeen } from "../types/records.ts";
-import { Lacking } from "./causal-wait.ts";
+import { MissingWrites } from "./causal-wait.ts";
 import { earlierCounts } from "./earlier-sums.ts";
 
 // Keeps a write exact although its context had no room for all that its writer saw.
@@ -36,7 +36,7 @@ export interface RowHere {
   readonly here: VersionVector;
 }
 
-/** Returns the write with the names that its context has abridged, if the row has them. Throws Lacking or ProblemError
+/** Returns the write with the names that its context has abridged, if the row has them. Throws MissingWrites or ProblemError
  *  `bad-context` if the write can't be exact without them. */
 export function completed(request: ClientWrite, row: RowHere): ClientWrite {
   const { seen } = request;
@@ -58,7 +58,7 @@ function mustBeExact(ops: readonly Op[], seen: Context, { shown, partition, here
   if (("vector" in seen ? ops : ofCounters).length === 0) return;
   const dots = "vector" in seen ? seen.vector.entries().map(([actor, seq]) => ({ actor, seq })) : seen.dots;
   const absent = dots.filter((dot) => !here.covers(dot));
-  if (absent.length > 0) throw new Lacking(partition, absent);
+  if (absent.length > 0) throw new MissingWrites(partition, absent);
   if (ofCounters.length === 0) return;
   const row = shown();
   const mayBeGone = "vector" in seen ? dots : dots.filter((dot) => !row.cells.has(dotKey(dot)));

@@ -13,8 +13,8 @@ import type { Accepted } from "./jobs.ts";
 const CAUSAL_WAIT_MS = 2_000;
 
 /** This node refuses a request because it is missing some writes to the record. */
-export class Lacking extends Unavailable {
-  override name = "Lacking";
+export class MissingWrites extends Unavailable {
+  override name = "MissingWrites";
   readonly missing: PartitionSeen;
 
   constructor(partition: number, dots: readonly Dot[]) {
@@ -56,7 +56,7 @@ export async function writeAgain(
   return results.map((result, i) => (isLate(result, i) ? (retried.next().value ?? result) : result));
 }
 
-function missingWritesIn(result: Accepted | Error | undefined): Lacking | null {
+function missingWritesIn(result: Accepted | Error | undefined): MissingWrites | null {
   const refusal = result instanceof RefusedItem ? result.refusal : result;
-  return refusal instanceof Lacking ? refusal : null;
+  return refusal instanceof MissingWrites ? refusal : null;
 }

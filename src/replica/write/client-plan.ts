@@ -4,12 +4,12 @@ import {
   type Dot,
   type Entry,
   type Lifetime,
-  type LifeWish,
   onlyRemoves,
   planRecord,
   type Row,
   type Seen,
   TooManyLives,
+  type TtlOptions,
   withoutHidden,
   withReserves,
   withWaiting,
@@ -23,7 +23,7 @@ import { digestOfValues } from "../idempotency/value-digest.ts";
 import type { ClientWrite } from "../types/records.ts";
 import { Unavailable } from "../types/unavailable.ts";
 import { completed } from "./abridged-context.ts";
-import { Lacking } from "./causal-wait.ts";
+import { MissingWrites } from "./causal-wait.ts";
 import { planExactly } from "./exact-plan.ts";
 import type { Author } from "./local-write.ts";
 import type { Transaction, WorkingRow } from "./transaction.ts";
@@ -52,12 +52,13 @@ export function planWrite(
   working: WorkingRow,
   request: ClientWrite,
   author: Author,
-  wish: LifeWish,
+  ttlOptions: TtlOptions,
 ): PlannedWrite {
   const { expiryFilter, maxDriftMs } = batch.context;
   let input = asSeen(working, request);
-  if (input.retry) input = sparingNewer(expiryFilter.show(working.row, wish.nowMs).row, input, input.retry, maxDriftMs);
-  const plan = planOf(batch, working, input, author, wish);
+  if (input.retry)
+    input = sparingNewer(expiryFilter.show(working.row, ttlOptions.nowMs).row, input, input.retry, maxDriftMs);
+  const plan = planOf(batch, working, input, author, ttlOptions);
   return request.idempotencyKey ? sharedWith(batch, working.row, plan, request) : { plan };
 }
 
@@ -67,7 +68,7 @@ export function planWrite(
 function asSeen({ row, place }: WorkingRow, request: ClientWrite): ClientWrite {
   if (!request.idempotencyKey || row.stubs.size === 0 || request.seen !== "blind") return request;
   const isRemoval = request.ops.some(onlyRemoves);
-  if (!request.hasWaited || isRemoval) throw new Lacking(place.partition, [...row.stubs.values()]);
+  if (!request.hasWaited || isRemoval) throw new MissingWrites(place.partition, [...row.stubs.values()]);
   return { ...request, seen: { dots: [] } };
 }
 
@@ -90,20 +91,20 @@ function planOf(
   batch: Transaction,
   { row, place }: WorkingRow,
   request: ClientWrite,
-  { actor, mayCountFor, hasAllHeard }: Author,
-  wish: LifeWish,
+  { actor, mayCountFor, isStable }: Author,
+  ttlOptions: TtlOptions,
 ): Plan {
   const { owners, policies, expiryFilter } = batch.context;
   const isUncommitted = (dot: Dot): boolean =>
     dot.actor === actor && !batch.context.partitions[place.partition]?.state.vector.covers(dot);
-  const shown = (): Row => expiryFilter.show(row, wish.nowMs).row;
+  const shown = (): Row => expiryFilter.show(row, ttlOptions.nowMs).row;
   const given = withReserves(row, shown, opsWithOpening(request, owners, shown, isUncommitted));
-  const ops = countingFor(row, given, mayCountFor, (dot) => hasAllHeard(place.partition, dot));
-  const seen = request.seen === "blind" ? "blind" : dotsOf(expiryFilter.show(row, wish.nowMs).row, request.seen);
+  const ops = countingFor(row, given, mayCountFor, (dot) => isStable(place.partition, dot));
+  const seen = request.seen === "blind" ? "blind" : dotsOf(expiryFilter.show(row, ttlOptions.nowMs).row, request.seen);
   if (seen !== "blind" && request.seenCounts)
-    seen.push(...dotsOfSeenShares(expiryFilter.show(row, wish.nowMs).row, request.seenCounts));
+    seen.push(...dotsOfSeenShares(expiryFilter.show(row, ttlOptions.nowMs).row, request.seenCounts));
   const planWith = (exactOps: typeof ops, known: Seen): ReturnType<typeof planRecord> =>
-    refusingTooManyLifetimes(() => planRecord(withoutHidden(row), exactOps, known, actor, wish));
+    refusingTooManyLifetimes(() => planRecord(withoutHidden(row), exactOps, known, actor, ttlOptions));
   const here = batch.stateNow(place.partition).vector;
   const next = { actor, seq: here.seq(actor) + 1 };
   mustNotLeaveSeenCounts(request, row, shown);

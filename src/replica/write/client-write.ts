@@ -3,12 +3,12 @@ import {
   cellsAfter,
   compareHlc,
   type Entry,
-  type LifeWish,
   lastSeq,
   MAX_ADDS,
   type OpenEntry,
   observeHlc,
   type Stamp,
+  type TtlOptions,
   withLifetimes,
   withSureTime,
 } from "../../../crdt/index.ts";
@@ -45,11 +45,11 @@ export function writeForClient(
   if (receipt) return receipt;
 
   // 2. Check preconditions.
-  const wish = batch.context.expiryFilter.proposalOf(request, author.nowMs);
-  checkPreconditions(batch, working, request, wish);
+  const ttlOptions = batch.context.expiryFilter.proposalOf(request, author.nowMs);
+  checkPreconditions(batch, working, request, ttlOptions);
 
   // 3. Plan. An idempotent request is recorded even if it changes nothing, because a later repetition might.
-  const { plan, alike } = planWrite(batch, working, request, author, wish);
+  const { plan, alike } = planWrite(batch, working, request, author, ttlOptions);
   const isIdle = plan.adds.length === 0 && plan.removes.length === 0 && !request.idempotencyKey;
   const { judge } = request;
   if (isIdle && !judge) return null;
@@ -57,7 +57,7 @@ export function writeForClient(
   // 4. Validate the plan, and then its entry. A validator may also refuse a write that changes nothing.
   checkPlan(working, request, plan);
   let entry = entryOf(batch, working, request, author, plan);
-  if (judge) entry = judged(batch, working, { request, judge, wish, overBudget }, entry);
+  if (judge) entry = judged(batch, working, { request, judge, ttlOptions, overBudget }, entry);
   if (isIdle) return null;
   addRequestMetadata(batch, working, request, author, entry, alike);
   checkRecordLimits(batch, working, entry, request);
@@ -74,14 +74,19 @@ function earlierReceipt(batch: Transaction, request: ClientWrite): Receipt | nul
 }
 
 /** Checks the request's own conditions, such as If-Match, and then the settings and the quota of its bucket. */
-function checkPreconditions(batch: Transaction, working: WorkingRow, request: ClientWrite, wish: LifeWish): void {
+function checkPreconditions(
+  batch: Transaction,
+  working: WorkingRow,
+  request: ClientWrite,
+  ttlOptions: TtlOptions,
+): void {
   const { expiryFilter, owners } = batch.context;
   if (request.guard) {
-    const shown = expiryFilter.show(working.row, wish.nowMs);
-    const alike = expiryFilter.showBeforeDuplicates(working.row, wish.nowMs);
+    const shown = expiryFilter.show(working.row, ttlOptions.nowMs);
+    const alike = expiryFilter.showBeforeDuplicates(working.row, ttlOptions.nowMs);
     request.guard(shown.row, alike, shown, working.row);
   }
-  mustReachCounts(() => expiryFilter.show(working.row, wish.nowMs).row, request.ops);
+  mustReachCounts(() => expiryFilter.show(working.row, ttlOptions.nowMs).row, request.ops);
   const { bucket } = working.place;
   const rule = owners.rules.byBucket?.get(bucket);
   if (rule) checkBucketRule(request, rule, owners.rules.usedBytes(bucket));

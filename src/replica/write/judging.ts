@@ -1,7 +1,7 @@
-import { applyEntry, closeRow, copyPartition, type Entry, type LifeWish, openRow } from "../../../crdt/index.ts";
+import { applyEntry, closeRow, copyPartition, type Entry, openRow, type TtlOptions } from "../../../crdt/index.ts";
 import { InputError } from "../../kernel/assert.ts";
 import type { ClientWrite, Judge, WriteEffect } from "../types/records.ts";
-import { Lacking } from "./causal-wait.ts";
+import { MissingWrites } from "./causal-wait.ts";
 import type { Transaction, WorkingRow } from "./transaction.ts";
 
 // Validates a client's write inside the transaction. Its validator (`Judge`) gets the record before the write, and a
@@ -10,7 +10,7 @@ import type { Transaction, WorkingRow } from "./transaction.ts";
 interface Judging extends Pick<WriteEffect, "overBudget"> {
   readonly request: ClientWrite;
   readonly judge: Judge;
-  readonly wish: LifeWish;
+  readonly ttlOptions: TtlOptions;
 }
 
 /** Throws what the validator throws. Returns the entry to write. */
@@ -25,13 +25,13 @@ export function judged<T extends Entry>(batch: Transaction, working: WorkingRow,
   }
   // The removal of values that haven't arrived can't be validated. The write waits for them; after that, it keeps them
   // as siblings.
-  if (!request.hasWaited || entry.adds.length === 0) throw new Lacking(partition, absent);
+  if (!request.hasWaited || entry.adds.length === 0) throw new MissingWrites(partition, absent);
   const nonRemoving = { ...entry, removes: entry.removes.filter((dot) => vector.covers(dot)) };
   try {
     runValidator(batch, working, judging, nonRemoving);
   } catch (error) {
     // A node that has those values may allow the write, so the client must get an error that it can retry.
-    throw error instanceof InputError ? new Lacking(partition, absent) : error;
+    throw error instanceof InputError ? new MissingWrites(partition, absent) : error;
   }
   return nonRemoving;
 }
@@ -39,20 +39,20 @@ export function judged<T extends Entry>(batch: Transaction, working: WorkingRow,
 function runValidator(
   batch: Transaction,
   { row, place }: WorkingRow,
-  { request, judge, wish, overBudget }: Judging,
+  { request, judge, ttlOptions, overBudget }: Judging,
   entry: Entry,
 ): void {
   const { expiryFilter } = batch.context;
-  const before = expiryFilter.show(row, wish.nowMs);
+  const before = expiryFilter.show(row, ttlOptions.nowMs);
   let after = before;
   if (entry.adds.length + entry.removes.length > 0) {
     const open = openRow(row, entry.removes);
     applyEntry(copyPartition(batch.stateNow(place.partition)), open, entry, place.leaf);
-    after = expiryFilter.show(closeRow(open), wish.nowMs);
+    after = expiryFilter.show(closeRow(open), ttlOptions.nowMs);
   }
   const endMs = before.expiresMs ?? Number.POSITIVE_INFINITY;
   // An undo restores the expiry times that the values had.
-  const endsSooner = !request.settles && typeof wish.endMs === "number" && wish.endMs < endMs;
+  const endsSooner = !request.settles && typeof ttlOptions.endMs === "number" && ttlOptions.endMs < endMs;
   const lasting = endsSooner && after.expiresMs === undefined ? after.phases?.at(-1)?.row : undefined;
   judge.check(request, { before: before.row, after: after.row, endsSooner, lasting, overBudget });
 }

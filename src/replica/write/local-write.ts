@@ -29,7 +29,7 @@ export interface Author {
   readonly mayCountFor: (run: ActorId) => boolean;
   /** For a request that added to such shares: true once no node can accept it again, and all its duplicates have
    *  arrived here. */
-  readonly hasAllHeard: (partition: number, dot: Dot) => boolean;
+  readonly isStable: (partition: number, dot: Dot) => boolean;
 }
 
 /** Throws Unavailable if the write belongs to another replica, or if its record's leaf is damaged. */

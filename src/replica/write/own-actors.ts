@@ -34,7 +34,7 @@ export class OwnActors {
   /** Runs that started before this time are fenced permanently. */
   #since: number;
   #savedSince: number;
-  #isLevel = false;
+  #isCaughtUp = false;
   /** Returns null while the other owners aren't known yet. */
   others: () => readonly OwnerAtStart[] | null = () => null;
   /** Could an owner that this node doesn't know of have more of its earlier runs? */
@@ -56,7 +56,7 @@ export class OwnActors {
 
   mayCountFor(run: ActorId): boolean {
     if (this.#currentRuns.has(run)) return true;
-    return this.isOwn(run) && startOfActor(run) >= this.#since && this.isLevel();
+    return this.isOwn(run) && startOfActor(run) >= this.#since && this.isCaughtUp();
   }
 
   /** True for an earlier run of this node whose shares it may never spend, because this disk had lost writes. */
@@ -71,7 +71,7 @@ export class OwnActors {
 
   /** The rule of `mayCountFor`, as data for other nodes. Null until it is known whether the earlier runs are fenced. */
   selling(): ShareOwnership | null {
-    return this.isLevel() ? { sinceMs: this.#since, runs: [...this.#currentRuns] } : null;
+    return this.isCaughtUp() ? { sinceMs: this.#since, runs: [...this.#currentRuns] } : null;
   }
 
   isOwn(run: ActorId): boolean {
@@ -79,37 +79,39 @@ export class OwnActors {
   }
 
   /** Has each other owner reported what it has of this node's earlier runs, and is all of that here? */
-  isLevel(): boolean {
-    if (!this.#isLevel && this.mayBeMore()) return false;
-    const others = this.#isLevel ? null : this.others();
+  isCaughtUp(): boolean {
+    if (!this.#isCaughtUp && this.mayBeMore()) return false;
+    const others = this.#isCaughtUp ? null : this.others();
     // Comparing the vectors takes long, and each write calls this for each frozen share while an owner is away.
     const haveAnswered = others?.every(({ shownAtStart }) => shownAtStart !== null);
     if (others)
-      this.#isLevel =
+      this.#isCaughtUp =
         (haveAnswered && others.every(({ shownAtStart }) => shownAtStart?.every(this.#hasOwnOf))) ||
         this.isPastAgreed();
-    return this.#isLevel;
+    return this.#isCaughtUp;
   }
 
-  /** True once `isLevel` has returned true. */
-  get wasLevel(): boolean {
-    return this.#isLevel;
+  /** True once `isCaughtUp` has returned true. */
+  get wasCaughtUp(): boolean {
+    return this.#isCaughtUp;
   }
 
   /** Does each other owner have this dot, and does this node have all that they had then? From then on no node accepts
    *  the dot's request again, and all duplicates of that request are here. */
-  hasAllHeard(partition: number, dot: Dot): boolean {
-    const { levelled, stable } = this.#partitions[partition] ?? {};
-    if (this.mayBeMore()) return false;
-    return this.others()?.every(({ node }) => stable?.vector.covers(dot) || levelled?.get(node)?.covers(dot)) ?? false;
-  }
-
-  /** Like `hasAllHeard`, for everything that a vector covers. */
-  hasAllReached(partition: number, vector: VersionVector): boolean {
-    const { levelled, stable } = this.#partitions[partition] ?? {};
+  isStable(partition: number, dot: Dot): boolean {
+    const { caughtUpWith, stable } = this.#partitions[partition] ?? {};
     if (this.mayBeMore()) return false;
     return (
-      this.others()?.every(({ node }) => stable?.vector.reaches(vector) || levelled?.get(node)?.reaches(vector)) ??
+      this.others()?.every(({ node }) => stable?.vector.covers(dot) || caughtUpWith?.get(node)?.covers(dot)) ?? false
+    );
+  }
+
+  /** Like `isStable`, for everything that a vector covers. */
+  hasAllReached(partition: number, vector: VersionVector): boolean {
+    const { caughtUpWith, stable } = this.#partitions[partition] ?? {};
+    if (this.mayBeMore()) return false;
+    return (
+      this.others()?.every(({ node }) => stable?.vector.reaches(vector) || caughtUpWith?.get(node)?.reaches(vector)) ??
       false
     );
   }

@@ -11,7 +11,7 @@ import {
   openRow,
   receiveEntry,
   stateOfLeaf,
-  tanglesIn,
+  supersededGroupsIn,
 } from "../../../crdt/index.ts";
 import { InputError } from "../../kernel/assert.ts";
 import type { ActorId, NodeId } from "../../kernel/ids.ts";
@@ -90,9 +90,9 @@ export class Planner {
 
   #hasQuarantined = false;
   /** The part of an Author that is the same for all writes. */
-  readonly #sharedAuthorFields: Pick<Author, "mayCountFor" | "hasAllHeard"> = {
+  readonly #sharedAuthorFields: Pick<Author, "mayCountFor" | "isStable"> = {
     mayCountFor: (run) => this.#rows.runs.mayCountFor(run),
-    hasAllHeard: (partition, dot) => this.#rows.runs.hasAllHeard(partition, dot),
+    isStable: (partition, dot) => this.#rows.runs.isStable(partition, dot),
   };
 
   constructor(options: PlannerOptions, rows: PlannedRows) {
@@ -167,7 +167,8 @@ export class Planner {
   /** Determines the current values if duplicates of requests have replaced each other. */
   async #resolveCycles(batch: Transaction): Promise<void> {
     for (const working of batch.rows.values()) {
-      if (!working.row.copies || working.row === working.before || tanglesIn(working.row).length === 0) continue;
+      if (!working.row.copies || working.row === working.before || supersededGroupsIn(working.row).length === 0)
+        continue;
       const row = openRow(working.row);
       resolveDuplicateCycles(row, await this.#receipts.allOf(batch, working));
       batch.changeRow(working, row);
@@ -337,8 +338,8 @@ export class Planner {
       const { hlc, suspect } = this.#options.nextStamp(last);
       return reason === undefined ? { hlc, author, suspect } : { hlc, author, suspect, reason };
     };
-    const { mayCountFor, hasAllHeard } = this.#sharedAuthorFields;
-    return { actor: this.#rows.actor, stampOf, nowMs, mayCountFor, hasAllHeard };
+    const { mayCountFor, isStable } = this.#sharedAuthorFields;
+    return { actor: this.#rows.actor, stampOf, nowMs, mayCountFor, isStable };
   }
 
   #receive(batch: Transaction, { placed, gaps, done }: Arrival): () => void {

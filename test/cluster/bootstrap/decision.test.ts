@@ -35,7 +35,7 @@ function doneBy(self: string, answers: readonly BootstrapResponse[], more: Parti
     expected: EXPECTED,
     answers: told,
     before: null,
-    isAnew: false,
+    startsNewCluster: false,
     objection: null,
     ...more,
   });
@@ -112,8 +112,10 @@ describe("a node without a cluster", () => {
 
   it("founds another cluster if an operator says so, whatever there was", () => {
     const lost = [none("b", { before: "birds" }), none("c")];
-    expect(doneBy("a", lost, { before: "birds", isAnew: true, objection: undefined })).toEqual({ kind: "found" });
-    expect(whyOf(doneBy("a", [none("b")], { isAnew: true }))).toMatch(/no response from c/);
+    expect(doneBy("a", lost, { before: "birds", startsNewCluster: true, objection: undefined })).toEqual({
+      kind: "found",
+    });
+    expect(whyOf(doneBy("a", [none("b")], { startsNewCluster: true }))).toMatch(/no response from c/);
   });
 });
 
@@ -148,7 +150,7 @@ describe("whatever the others say", () => {
       cluster: fc.constantFrom(null, "birds"),
       told: fc.array(fc.option(fc.record({ answer, isRight }), { nil: null, freq: 8 }), { minLength: 4, maxLength: 4 }),
       before: fc.constantFrom(null, null, "birds"),
-      isAnew: fc.boolean(),
+      startsNewCluster: fc.boolean(),
       objection: fc.constantFrom(null, null, undefined, "a backup"),
     })
     .map(({ told, ...rest }) => {
@@ -164,7 +166,7 @@ describe("whatever the others say", () => {
     let [founded, joined] = [0, 0];
     await fc.assert(
       fc.property(situation, (some) => {
-        const { self, answers, before, isAnew, objection } = some;
+        const { self, answers, before, startsNewCluster, objection } = some;
         const decision = decide(some);
         const said = [...answers.values()];
         if (decision.kind === "found") {
@@ -174,7 +176,7 @@ describe("whatever the others say", () => {
             ["b", "none"],
             ["c", "none"],
           ]);
-          expect(isAnew || (before === null && objection === null)).toBe(true);
+          expect(startsNewCluster || (before === null && objection === null)).toBe(true);
         }
         if (decision.kind === "join" || decision.kind === "replace") {
           joined += 1;

@@ -45,7 +45,7 @@ class Scene {
       self: "a",
       cluster: null,
       before: null,
-      isAnew: false,
+      startsNewCluster: false,
       env,
       secret: () => SECRET,
       expected: ["a", "b"].map((name) => ({ name: hasNames ? name : null, address: { host: name, port: 1 } })),

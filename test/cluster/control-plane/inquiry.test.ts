@@ -68,11 +68,11 @@ it("if nobody who knows more was there, the voter that comes back says what is l
       const leader = await elected(cluster);
       for (const bucket of ["b1", "b2", "b3", "b4"]) await agreed(cluster, leader, { ...POLICY, bucket });
       cluster.start(whole);
-      const isLevel = (): boolean => {
+      const isCaughtUp = (): boolean => {
         const { followers, voters: all } = planeOf(cluster, leader).status();
         return all.length === 3 && followers.every(({ lagEntries }) => lagEntries === 0);
       };
-      await cluster.until(isLevel, 60_000, "all three have the leader's log");
+      await cluster.until(isCaughtUp, 60_000, "all three have the leader's log");
       expect(lines).toContainEqual(expect.stringMatching(/raft\.damaged.*agreed up to version \d+ are lost/));
     },
     { onLog: (line) => void lines.push(JSON.stringify(line)) },

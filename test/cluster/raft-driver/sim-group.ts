@@ -116,7 +116,7 @@ export class SimGroup {
 
   /** All that run have applied as much as the one that has most. */
   async level(withinMs = 20_000): Promise<void> {
-    const isLevel = (): boolean => {
+    const isCaughtUp = (): boolean => {
       const [first, ...others] = this.running().map(({ host }) => host.status());
       return (
         first !== undefined &&
@@ -129,7 +129,7 @@ export class SimGroup {
         )
       );
     };
-    await this.kernel.until(isLevel, withinMs, "all have the same");
+    await this.kernel.until(isCaughtUp, withinMs, "all have the same");
   }
 }
 

@@ -123,7 +123,7 @@ class Cluster {
     this.#calm();
     this.agenda.run(this.agenda.nowMs + STALL_MS_MAX);
     try {
-      this.#until(() => this.#isLevel(), CALM_MS, "all members have the same log");
+      this.#until(() => this.#isCaughtUp(), CALM_MS, "all members have the same log");
       this.#lastWord();
       this.#quiet();
     } catch (error) {
@@ -200,7 +200,7 @@ class Cluster {
     return leaders.length === 1 ? (leaders[0] ?? null) : null;
   }
 
-  #isLevel(): boolean {
+  #isCaughtUp(): boolean {
     const leader = this.#leader()?.raft;
     if (!leader) return false;
     const { last, committed } = leader.indexes;
@@ -240,7 +240,7 @@ class Cluster {
       return isDone;
     };
     this.#until(ask, CALM_MS, `a write at ${node.id} is committed`);
-    this.#until(() => this.#isLevel(), CALM_MS, "all members applied the last write");
+    this.#until(() => this.#isCaughtUp(), CALM_MS, "all members applied the last write");
     const members = this.#members();
     const states = new Map(members.map((member) => [String(member.machine.encode()), member.id]));
     if (states.size > 1) throw new Violation("state machine safety", `${[...states.values()]} end in different states`);
