@@ -126,7 +126,8 @@ export {
 } from "./sql/api.ts";
 export { etag, matchesView, parseTags, type ViewName, whyTooWeak } from "./tokens/etag.ts";
 export { stamped, stampOf } from "./tokens/follower-sessions.ts";
-export { joinSeen, MAX_TOKEN_CHARS } from "./tokens/tokens.ts";
+export { joinSeen } from "./tokens/join-seen.ts";
+export { MAX_TOKEN_CHARS } from "./tokens/signer.ts";
 export {
   checkUpload,
   FILE_BYTES_MAX,

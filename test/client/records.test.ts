@@ -4,7 +4,7 @@ import { connect as connectOffline, openOffline } from "../../src/client/offline
 import { preload } from "../../src/client/preload.ts";
 import { live } from "../../src/client/query.ts";
 import { useQuery, useRecords } from "../../src/client/react.ts";
-import { Tokens } from "../../src/db/tokens/tokens.ts";
+import { ContextTokens } from "../../src/db/tokens/contexts.ts";
 import { deviceKit } from "./offline/kit.ts";
 import { served } from "./served.ts";
 
@@ -366,7 +366,7 @@ test("a read whose context was too large doesn't replace values that it hasn't s
   const { starling } = await served();
   const notice = starling.bucket<Shop>("shop").at("notice");
   await notice.set("open");
-  const omitted = vi.spyOn(Tokens.prototype, "context").mockReturnValue(null);
+  const omitted = vi.spyOn(ContextTokens.prototype, "ofRow").mockReturnValue(null);
   const before = await notice.read().finally(() => omitted.mockRestore());
   await before.set("busy");
   await expect(before.set("closed")).rejects.toMatchObject({ slug: "precondition-failed" });

@@ -39,10 +39,10 @@ const latin1 = (bytes: Uint8Array): string => Buffer.from(bytes).toString("latin
 function tokenSeeds(): string[] {
   const vectors = VECTORS.slice(0, 20);
   return [
-    ...SAMPLED_ROWS.slice(0, 30).flatMap((one) => tokens.context(KEY, one) ?? []),
-    ...vectors.flatMap((one, i) => tokens.session([{ partition: i, vector: one }]) ?? []),
-    tokens.cursor("kv b", []),
-    tokens.cursor("kv b", ["b", "some/key"]),
+    ...SAMPLED_ROWS.slice(0, 30).flatMap((one) => tokens.contexts.ofRow(KEY, one) ?? []),
+    ...vectors.flatMap((one, i) => tokens.sessions.issue([{ partition: i, vector: one }]) ?? []),
+    tokens.cursors.issue("kv b", []),
+    tokens.cursors.issue("kv b", ["b", "some/key"]),
   ];
 }
 
@@ -67,9 +67,9 @@ function bodies(): Uint8Array[] {
 
 function parseToken(input: Uint8Array): boolean {
   const text = latin1(input);
-  const context = unlessRefused(() => tokens.openContext(KEY, text));
-  const session = unlessRefused(() => tokens.openSession(text));
-  const cursor = unlessRefused(() => tokens.openCursor("kv b", text));
+  const context = unlessRefused(() => tokens.contexts.open(KEY, text));
+  const session = unlessRefused(() => tokens.sessions.open(text));
+  const cursor = unlessRefused(() => tokens.cursors.open("kv b", text));
   const opened = [context, session, cursor].filter((one) => one !== undefined);
   claim(opened.length <= 1, "is good for more than one purpose");
   if (context && "dots" in context) {
@@ -77,7 +77,7 @@ function parseToken(input: Uint8Array): boolean {
     writeDots(out, context.dots);
     claim(latin1(Buffer.from(text, "base64url")).includes(latin1(out.finish())), "names other dots than it says");
   }
-  if (cursor) claim(tokens.cursor("kv b", cursor) === text, "is another cursor than its parts make");
+  if (cursor) claim(tokens.cursors.issue("kv b", cursor) === text, "is another cursor than its parts make");
   return opened.length === 1;
 }
 

@@ -152,8 +152,8 @@ const ofSessionsAndAnswers: readonly Mutant[] = [
     "isFirst ? added : joinSeen(kept.length > 99 ? kept : added);",
   ]),
   inFile("src/db/records/write-terms.ts")("context-of-a-write-ignored", BY_SIM, [
-    'causalContext === undefined ? "blind" : local.tokens.openContext(options, causalContext);',
-    'causalContext === undefined || local.tokens.openContext(options, causalContext) ? "blind" : { dots: [] };',
+    'causalContext === undefined ? "blind" : local.tokens.contexts.open(options, causalContext);',
+    'causalContext === undefined || local.tokens.contexts.open(options, causalContext) ? "blind" : { dots: [] };',
   ]),
   inFile("src/replica/read/reader.ts")(
     "damaged-rows-answer",

@@ -59,14 +59,14 @@ describe("a feed token of feature level 4", () => {
   it("stands for all retired runs, although it names none", () => {
     const node = new Node(500);
     node.agree(node.ended(5_000));
-    expect(plain(node.tokens.openFeed(OLD_TOKENS.all))).toEqual(plain(node.seen()));
+    expect(plain(node.tokens.feeds.open(OLD_TOKENS.all))).toEqual(plain(node.seen()));
   });
 
   it("names the writes of a retired run that its reader has received, and that no disk has any more", () => {
     const node = new Node(3);
     node.agree(node.ended(30));
     const elsewhere = { partition: 2 ** 15, vector: new VersionVector([[run("eu", 20), 99]]) };
-    expect(plain(node.tokens.openFeed(OLD_TOKENS.lost))).toEqual(plain([...node.seen(), elsewhere]));
+    expect(plain(node.tokens.feeds.open(OLD_TOKENS.lost))).toEqual(plain([...node.seen(), elsewhere]));
   });
 
   it("is exact for a reader that saw only the first retired runs, and the last of those in part", () => {
@@ -76,7 +76,7 @@ describe("a feed token of feature level 4", () => {
     node.wrote(run("eu", 40), 9);
     for (let i = 5; i < 200; i++) node.wrote(run("eu", 10 * i), 1);
     node.agree(node.ended(1_990));
-    expect(plain(node.tokens.openFeed(OLD_TOKENS.early))).toEqual(plain(early));
+    expect(plain(node.tokens.feeds.open(OLD_TOKENS.early))).toEqual(plain(early));
   });
 
   it("keeps its meaning at a node where more runs have been retired since", () => {
@@ -86,7 +86,7 @@ describe("a feed token of feature level 4", () => {
     node.wrote(run("eu", 60), 3);
     node.wrote(run("eu", 70), 3);
     node.agree(node.ended(70));
-    expect(plain(node.tokens.openFeed(OLD_TOKENS.before40))).toEqual(plain(seen));
+    expect(plain(node.tokens.feeds.open(OLD_TOKENS.before40))).toEqual(plain(seen));
   });
 
   const agreedAt = (runs: number, edition: number): Node => {
@@ -110,31 +110,31 @@ describe("a feed token of feature level 4", () => {
     ],
   ])("counts ended runs as not seen at a node that %s", (_, other) => {
     const whole = agreedAt(5, 5);
-    expect(plain(whole.tokens.openFeed(OLD_TOKENS.before50))).toEqual(plain(whole.seen()));
+    expect(plain(whole.tokens.feeds.open(OLD_TOKENS.before50))).toEqual(plain(whole.seen()));
     const named = whole
       .seen()
       .map(({ partition, vector }) => [
         partition,
         vector.entries().filter(([actor]) => actor === run("eu", 50) || actor === run("us", 15)),
       ]);
-    expect(plain(other().tokens.openFeed(OLD_TOKENS.before50))).toEqual(named);
+    expect(plain(other().tokens.feeds.open(OLD_TOKENS.before50))).toEqual(named);
   });
 });
 
 it("a feed token that names all runs keeps its meaning when they are retired", () => {
   const node = new Node(5);
-  const token = node.tokens.feed(node.seen()) ?? "";
+  const token = node.tokens.feeds.issue(node.seen()) ?? "";
   node.agree(node.ended(50));
-  expect(plain(node.tokens.openFeed(token))).toEqual(plain(node.seen()));
+  expect(plain(node.tokens.feeds.open(token))).toEqual(plain(node.seen()));
 });
 
 describe("what was agreed of ended runs", () => {
   it("leaves them out of sessions", () => {
     const node = new Node(200);
     const [first] = node.seen();
-    expect(node.tokens.session(first ? [first] : [])).toBeNull();
+    expect(node.tokens.sessions.issue(first ? [first] : [])).toBeNull();
     node.agree(node.ended(2_000));
-    expect(node.tokens.session(first ? [first] : [])?.length).toBeLessThan(120);
+    expect(node.tokens.sessions.issue(first ? [first] : [])?.length).toBeLessThan(120);
   });
 
   it("is known to be lacking where a disk went back, until it is here again", () => {
@@ -154,6 +154,6 @@ it("a session that is trimmed to the latest write gets its token without a pass 
   node.wrote(run("us", 15), 8);
   const vector = node.vectors[0]?.beyond(before) as VersionVector;
   const nodes = vi.spyOn(vector.parts.settled.index, "nodes");
-  expect(node.tokens.session([{ partition: 0, vector }])).not.toBeNull();
+  expect(node.tokens.sessions.issue([{ partition: 0, vector }])).not.toBeNull();
   expect(nodes).not.toHaveBeenCalled();
 });

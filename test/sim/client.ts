@@ -119,7 +119,7 @@ export class Client {
   /** Most tokens are opened again and again. */
   #openSession(token: string): readonly PartitionSeen[] {
     if (this.#opened?.token !== token)
-      this.#opened = { token, seen: this.#o.lines.expand(this.#o.tokensOf(0).openSessions(token)) };
+      this.#opened = { token, seen: this.#o.lines.expand(this.#o.tokensOf(0).sessions.openList(token)) };
     return this.#opened.seen;
   }
 
@@ -223,7 +223,7 @@ export class Client {
   ): Seen {
     const token = response.headers.get("starling-session");
     const firstShard = Number(/^(\d+)~/.exec(context ?? "")?.[1] ?? 0);
-    const opened = context === null ? null : this.#o.tokensOf(firstShard).openContext(key, context);
+    const opened = context === null ? null : this.#o.tokensOf(firstShard).contexts.open(key, context);
     const dots = opened && "dots" in opened ? new Set<DotKey>(opened.dots.map(dotKey)) : null;
     const session = token === null ? null : this.#openSession(token);
     // A node that catches up has others answer.

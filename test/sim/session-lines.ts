@@ -1,5 +1,5 @@
 import { VersionVector } from "../../crdt/index.ts";
-import { joinSeen } from "../../src/db/tokens/tokens.ts";
+import { joinSeen } from "../../src/db/tokens/join-seen.ts";
 import { isSummaryOfAnyShard, renumbered, SHARD_PARTITIONS } from "../../src/db/tokens/vector-codec.ts";
 import type { ActorId } from "../../src/kernel/ids.ts";
 import { isPlaceholder, placeholderOf, randomOfActor } from "../../src/replica/api.ts";

@@ -268,7 +268,7 @@ export class Feed {
         }
       : {};
     const recent = form.hasSessions && !scope.marks ? recentValues(this.#local, read) : undefined;
-    const session = recent ? this.#local.tokens.firstSession(recent) : null;
+    const session = recent ? this.#local.tokens.sessions.first(recent) : null;
     return form.event("record", recordEvent(key, view, forDevice), null, view.changeId, session);
   }
 

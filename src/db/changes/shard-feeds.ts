@@ -27,7 +27,7 @@ import {
   shardPositionOf,
   startSchema,
 } from "../tokens/shard-positions.ts";
-import { joinSeen } from "../tokens/tokens.ts";
+import { joinSeen } from "../tokens/join-seen.ts";
 import { Feed, type FeedChunk, type FeedOptions, isEmpty } from "./feed.ts";
 import { EVENTS, LINES } from "./feed-forms.ts";
 

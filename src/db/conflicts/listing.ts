@@ -63,18 +63,18 @@ export interface Paging {
 export function pagingOf({ tokens }: LocalShard, query: ConflictQuery): Paging {
   const { order = "key", limit = 100, cursor } = query;
   mustBeWithin("limit", limit, 1, 1_000);
-  // Cursors of the first version of this program must stay valid, so newer filters are part of their scope only if they are used.
+  // The scope is that of 0.2.0, so that nodes of both releases accept each other's cursors.
   const more = [query.prefix, query.region, query.author, query.type, query.olderThanMs, query.order].map(
     (value) => `${value ?? ""}`,
   );
   const isPlain = more.every((value) => value === "");
   const scope = `conflicts\0${query.bucket ?? ""}${isPlain ? "" : `\0${JSON.stringify(more)}`}`;
-  const after = cursor === undefined ? null : parseCursorPosition(tokens.openCursor(scope, cursor));
+  const after = cursor === undefined ? null : parseCursorPosition(tokens.cursors.open(scope, cursor));
   return {
     order,
     limit,
     after,
-    cursorAt: ({ bucket, key, openedMs }) => tokens.cursor(scope, [bucket, key, String(openedMs)]),
+    cursorAt: ({ bucket, key, openedMs }) => tokens.cursors.issue(scope, [bucket, key, String(openedMs)]),
   };
 }
 

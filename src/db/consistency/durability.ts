@@ -109,7 +109,7 @@ export function notMet(
     local,
     awaited,
     durabilityStatusOf(local, wrote),
-    tokens.receipt(replica.notEverywhere(wrote), env.clock.wallMs()),
+    tokens.receipts.issue(replica.notEverywhere(wrote), env.clock.wallMs()),
     advice,
   );
 }

@@ -13,7 +13,9 @@ import {
 import type { Context } from "../context.ts";
 import { isRouted, type LocalShard, livesHere, vectorView } from "../local-shard.ts";
 import { stampOf } from "../tokens/follower-sessions.ts";
-import { joinSeen, MAX_TOKEN_ENTRIES, type Tokens } from "../tokens/tokens.ts";
+import { joinSeen } from "../tokens/join-seen.ts";
+import { MAX_TOKEN_ENTRIES } from "../tokens/sessions.ts";
+import type { Tokens } from "../tokens/tokens.ts";
 import { isSummaryOfAnyShard, renumbered, SHARD_PARTITIONS } from "../tokens/vector-codec.ts";
 import { toJson } from "../values/json.ts";
 import { isCounting, readLevel, usualLevel } from "./levels.ts";
@@ -34,7 +36,7 @@ export function isPlain(local: LocalShard, { session, readLevel }: Context, buck
 
 /** What the context's session has seen. Throws InputError `bad-session`. */
 export function sessionOf({ tokens }: LocalShard, { session }: Pick<Context, "session">): readonly PartitionSeen[] {
-  return session === undefined ? NOTHING : tokens.openSessions(session);
+  return session === undefined ? NOTHING : tokens.sessions.openList(session);
 }
 
 /** How long a read with `r=session` waits: nobody should wait longer for one node to catch up. */
@@ -189,8 +191,8 @@ export function sessionText(local: LocalShard, seen: readonly PartitionSeen[]): 
 
 /** One token. If it doesn't fit, a list of tokens in a cluster with homes, or else an abbreviated token. */
 function listedText({ tokens, plane }: LocalShard, seen: readonly PartitionSeen[]): string | null {
-  const token = tokens.session(seen) ?? (plane.state?.homes.size ? sessionList(tokens, seen) : null);
-  return token ?? tokens.abbreviatedSession(seen);
+  const token = tokens.sessions.issue(seen) ?? (plane.state?.homes.size ? sessionList(tokens, seen) : null);
+  return token ?? tokens.sessions.abbreviated(seen);
 }
 
 /** What one shard adds to a session that may span all shards of its home, numbered as in tokens. It omits the writes
@@ -207,14 +209,14 @@ export function sessionPart({ replica, shard, plane }: LocalShard, seen: readonl
 
 /** Several tokens that cover a session together, as a value of `Starling-Session`. Each shard has actors of its own, so one token holds
  *  the latest writes to only some ten shards. Null if the list would be too long. */
-export function sessionList(tokens: Pick<Tokens, "session">, seen: readonly PartitionSeen[]): string | null {
+export function sessionList(tokens: Pick<Tokens, "sessions">, seen: readonly PartitionSeen[]): string | null {
   const list: string[] = [];
   for (let left = seen; left.length > 0;) {
     if (list.length === RESPONSE_SESSIONS_MAX) return null;
     let [fitting, tooMany, token]: [number, number, string | null] = [0, left.length + 1, null];
     while (fitting + 1 < tooMany) {
       const count = (fitting + tooMany) >> 1;
-      const made = tokens.session(left.slice(0, count));
+      const made = tokens.sessions.issue(left.slice(0, count));
       if (made === null) tooMany = count;
       else [fitting, token] = [count, made];
     }
@@ -250,7 +252,7 @@ export function sessionAfter(
     before.length < TRIM_PARTITIONS && !before.some(isSummary) ? before : local.replica.notEverywhere(before);
   const isFirst = kept.length === 0 && added.length === 1;
   const seen = isFirst ? added : joinSeen([...kept, ...added]);
-  return local.tokens.session(seen) ?? trimmedText(local, seen);
+  return local.tokens.sessions.issue(seen) ?? trimmedText(local, seen);
 }
 
 /** The header for a session that doesn't fit as it is. Like `orLast`, it always names a partition. */
@@ -274,5 +276,5 @@ export function sessionAfterRead(
 ): string | null {
   const seen = { partition, vector: sessionVector };
   if (before.length > 0) return sessionAfter(local, before, [seen]);
-  return local.tokens.firstSession(seen) ?? trimmedText(local, [seen]);
+  return local.tokens.sessions.first(seen) ?? trimmedText(local, [seen]);
 }

@@ -68,7 +68,7 @@ export async function listEdits(local: LocalShard, { caller }: Context, key: Row
   const { limit, isEach, cursor } = query;
   const isWanted = wantedBy(local, key, query);
   const scope = `history\0${key.bucket}\0${key.key}`;
-  const after = cursor === undefined ? null : local.tokens.openCursor(scope, cursor);
+  const after = cursor === undefined ? null : local.tokens.cursors.open(scope, cursor);
   const { parts, engine, deletion } = await storedOrThrow(local, key);
   const undone = undoneIn(parts);
   const left = newestFirst(parts).filter((part) => isWanted(part) && (after === null || isAfter(part, after)));
@@ -83,7 +83,7 @@ export async function listEdits(local: LocalShard, { caller }: Context, key: Row
     engine,
     deleted: deletion ? { by: deletion.author, at: rfc3339(deletion.atMs), reason: deletion.reason } : undefined,
     edits: shown.map((session) => sessionView(local, key, session)),
-    cursor: last && local.tokens.cursor(scope, cursorPositionOf(last)),
+    cursor: last && local.tokens.cursors.issue(scope, cursorPositionOf(last)),
   };
   return view;
 }

@@ -27,7 +27,7 @@ export const AWAIT_SESSION: ShardOp<{ readonly session: string }, null> = {
   isRead: true,
   codec: jsonCodec(asIs(z.object({ session: z.string() })), asIs(z.null())),
   async run({ replica, tokens }, _, { session }) {
-    await replica.waitFor(tokens.openSessions(session), SESSION_MS);
+    await replica.waitFor(tokens.sessions.openList(session), SESSION_MS);
     return null;
   },
 };

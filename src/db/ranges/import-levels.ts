@@ -4,7 +4,7 @@ import { defaultLevelOf } from "../consistency/default-level.ts";
 import { isCounting, usualLevel } from "../consistency/levels.ts";
 import type { LocalShard } from "../local-shard.ts";
 import { wroteOf } from "../shard/write-position.ts";
-import { joinSeen } from "../tokens/tokens.ts";
+import { joinSeen } from "../tokens/join-seen.ts";
 
 // Makes an import meet the default write level of each of its buckets. The import waits after each batch: after a whole file, the peers
 // could be further behind than a level's timeout allows.

@@ -70,7 +70,7 @@ export class InvalidRecords {
   async page(context: Context, request: InvalidRequest): Promise<InvalidPage> {
     const { tokens } = this.#router.everywhere;
     const scope = `invalid\0${request.bucket ?? ""}\0${request.prefix}\0${request.trial ?? ""}`;
-    const [bucket, prefix = "", key] = request.cursor === undefined ? [] : tokens.openCursor(scope, request.cursor);
+    const [bucket, prefix = "", key] = request.cursor === undefined ? [] : tokens.cursors.open(scope, request.cursor);
     const from = bucket === undefined ? undefined : { bucket, prefix, after: key || undefined };
     const { ranges, leftOut } = this.#rangesOf(context, request);
     const missing = new Map<string, Refusal>();
@@ -92,7 +92,8 @@ export class InvalidRecords {
     }
     if (missing.size > 0 && !request.isPartial)
       throw shardsMissing(missing, ", or add ?partial to check the records of the other shards");
-    return { items, checked, cursor: next && tokens.cursor(scope, next), missing: [...missing.keys()].sort(), leftOut };
+    const cursor = next && tokens.cursors.issue(scope, next);
+    return { items, checked, cursor, missing: [...missing.keys()].sort(), leftOut };
   }
 
   /** The ranges of keys that have a schema, sorted, and without overlaps. */

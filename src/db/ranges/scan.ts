@@ -65,14 +65,14 @@ export async function scan(router: Router, context: Context, request: ScanReques
   const { bucket, prefix, delimiter, cursor } = request;
   context.caller.mustAnyRecord("read", bucket);
   const scope = `list\0${bucket}\0${prefix}${delimiter && `\0${delimiter}`}`;
-  const after = cursor === undefined ? undefined : everywhere.tokens.openCursor(scope, cursor)[0];
+  const after = cursor === undefined ? undefined : everywhere.tokens.cursors.open(scope, cursor)[0];
   const { entries, next, parts, missing } = await readUnmoved(router, () => gather(router, context, request, after));
   const priorSession = sessionOf(everywhere, context);
   const seen = parts.flatMap((part) => part.seen);
   return {
     folders: delimiter === "" ? undefined : entries.flatMap(([name, text]) => (text === null ? [name] : [])),
     items: entries.flatMap(([, text]) => (text === null ? [] : [new RawJson(text)])),
-    cursor: next === null ? null : everywhere.tokens.cursor(scope, [next]),
+    cursor: next === null ? null : everywhere.tokens.cursors.issue(scope, [next]),
     missing,
     staleness: missing.length > 0 ? "unknown" : oldestOf(parts.map(({ staleness }) => staleness)),
     late: context.bound && joinLate(parts.map(({ late }) => late)),

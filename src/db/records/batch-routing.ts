@@ -12,7 +12,7 @@ import { asRefusal, isWorthRepeating, type Refusal } from "../router/fan-out.ts"
 import { atOneShard } from "../router/one-shard.ts";
 import type { Router } from "../router/router.ts";
 import type { ShardOp } from "../router/shard-op.ts";
-import { joinSeen } from "../tokens/tokens.ts";
+import { joinSeen } from "../tokens/join-seen.ts";
 import { renumbered, SHARD_PARTITIONS } from "../tokens/vector-codec.ts";
 import type { View } from "../values/json.ts";
 import {
@@ -237,6 +237,6 @@ function unmetIn(local: LocalShard, responses: readonly PartResult[]): ProblemEr
   if (!level) return undefined;
   const same = waits.filter((wait) => wait.level.name === level.name);
   const wrote = joinSeen(same.flatMap((wait) => wait.wrote));
-  const receipt = local.tokens.receipt(wrote, local.env.clock.wallMs());
+  const receipt = local.tokens.receipts.issue(wrote, local.env.clock.wallMs());
   return notMetAt(local, level, joinSpreads(same.map(({ spread }) => spread)), receipt);
 }

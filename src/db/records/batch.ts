@@ -23,7 +23,7 @@ import { withIdempotencyKeys } from "../shard/idempotency.ts";
 import type { WritePosition } from "../shard/write-position.ts";
 import { wroteOf } from "../shard/write-position.ts";
 import { etag } from "../tokens/etag.ts";
-import { joinSeen } from "../tokens/tokens.ts";
+import { joinSeen } from "../tokens/join-seen.ts";
 import { RawJson, toJson, type View } from "../values/json.ts";
 import { type OpJson, opsFrom } from "../values/ops.ts";
 import type { RecordView } from "../values/record-view.ts";
@@ -287,7 +287,8 @@ function requestOf(local: LocalShard, context: Context, item: Exclude<BatchItem,
   const { bucket, key } = item;
   const reason = item.reason === undefined ? common : checkReason(item.reason);
   const conditions = guardOf(local, item, item.ifMatch ?? null, item.ifNoneMatch ?? null);
-  const seen: ClientWrite["seen"] = item.context === undefined ? "blind" : local.tokens.openContext(item, item.context);
+  const seen: ClientWrite["seen"] =
+    item.context === undefined ? "blind" : local.tokens.contexts.open(item, item.context);
   const life = lifeFrom("ttl" in item ? item.ttl : undefined);
   const ops = withoutUndone(opsOf(local, item), seen);
   const guard = ops.length === 0 && life.life !== undefined ? ttlOnlyGuard(item, conditions) : conditions;

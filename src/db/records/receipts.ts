@@ -67,7 +67,7 @@ export const RECEIPT: ShardOp<string, ShardStatus> = {
     output: ({ body }) => parseBody(statusSchema, jsonIn(body)),
   },
   async run(local, { timeoutMs = DEFAULT_TIMEOUT_MS, requestId }, id) {
-    const { wrote, atMs } = local.tokens.openReceipt(id);
+    const { wrote, atMs } = local.tokens.receipts.open(id);
     const { durability, owners, node, region } = local.replica;
     owners.mustServe();
     await durability.refresh(wrote, timeoutMs);
@@ -83,7 +83,7 @@ export async function checkReceipt(
 ): Promise<ReceiptStatus> {
   const { tokens, plane } = router.everywhere;
   const context = { caller, requestId, from, timeoutMs };
-  const { wrote, atMs } = tokens.openReceipt(id);
+  const { wrote, atMs } = tokens.receipts.open(id);
   const parts = byShardNumber(wrote);
   if ([...parts.keys()].every((number) => number === EVERYWHERE.number)) {
     const { by: _, ...status } = await router.one(EVERYWHERE, RECEIPT, context, id);
@@ -96,7 +96,10 @@ export async function checkReceipt(
     return shard;
   });
   const spreads = await fromEach(shards, (shard) => {
-    const part = present(tokens.receipt(parts.get(shard.number) ?? [], atMs), "a part is shorter than the whole");
+    const part = present(
+      tokens.receipts.issue(parts.get(shard.number) ?? [], atMs),
+      "a part is shorter than the whole",
+    );
     return router.one(shard, RECEIPT, context, part, { isAboutShard: true });
   });
   return { writtenBefore: rfc3339(atMs), ...joinSpreads(spreads) };

@@ -11,8 +11,8 @@ import type { RowKey } from "../../storage/store.ts";
 import { catchesUp, isInSyncWithOwners } from "../consistency/staleness.ts";
 import { type LocalShard, partitionOfKey } from "../local-shard.ts";
 import { type FeedCheckpoint, isUnder, openCoverage, scopeFor, type TokenCoverage } from "../tokens/feed-token.ts";
+import { joinSeen } from "../tokens/join-seen.ts";
 import { type FullPlace, fromFull, fromShort, readPlaces, type ShortPosition } from "../tokens/shard-positions.ts";
-import { joinSeen } from "../tokens/tokens.ts";
 import { readSeen } from "../tokens/vector-codec.ts";
 
 // Writes of a client that follows the change feed. Its token says what the client had received, so one token is the causal context of all
@@ -144,8 +144,8 @@ export function contextOfOwn(
   const keys = new Set(own.map(dotKey));
   const cells = new Map([...row.cells].filter(([at]) => keys.has(at)));
   return cells.size === keys.size
-    ? tokens.contextOfCells(key, { ...EMPTY_ROW, cells })
-    : tokens.contextOfDots(key, own);
+    ? tokens.contexts.ofCells(key, { ...EMPTY_ROW, cells })
+    : tokens.contexts.ofDots(key, own);
 }
 
 /** False if this node has these writes, or if no owner has them, as after the loss of a disk. */
@@ -230,8 +230,8 @@ function hasReceived(caller: Principal, coverage: TokenCoverage, target: RowKey)
 
 /** A context from before a move names nothing here. Its writer can't read the record again, so it isn't refused. */
 function withContext({ tokens }: LocalShard, target: Target, vector: VersionVector): Seen {
-  if (target.context === undefined || !tokens.isOfThisHome(target.context)) return { dots: [], vector };
-  const context = tokens.openContext(target, target.context);
+  if (target.context === undefined || !tokens.contexts.isOfThisHome(target.context)) return { dots: [], vector };
+  const context = tokens.contexts.open(target, target.context);
   if ("dots" in context)
     return { dots: context.dots, vector, sums: context.names?.ranges.map(({ actor, base }) => ({ actor, seq: base })) };
   context.vector.join(vector);

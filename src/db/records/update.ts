@@ -13,7 +13,7 @@ import type { Context } from "../context.ts";
 import type { LocalShard } from "../local-shard.ts";
 import { judgeOf } from "../rules/judge.ts";
 import { wroteOf } from "../shard/write-position.ts";
-import { joinSeen } from "../tokens/tokens.ts";
+import { joinSeen } from "../tokens/join-seen.ts";
 import { lifeOf } from "../values/ttl.ts";
 import { writeAllForClient } from "./client-writes.ts";
 import { placeOf } from "./read.ts";

@@ -53,7 +53,7 @@ export function termsOf(local: LocalShard, context: Context, options: WriteOptio
   const guard = guardOf(local, options, ifMatch ?? null, ifNoneMatch ?? null);
   const reason = context.reason === undefined ? undefined : checkReason(context.reason);
   const named = (): WriteTerms["seen"] =>
-    causalContext === undefined ? "blind" : local.tokens.openContext(options, causalContext);
+    causalContext === undefined ? "blind" : local.tokens.contexts.open(options, causalContext);
   const seen = claim ? { dots: [] } : named();
   const life = ttlMs === undefined ? undefined : lifeOf(ttlMs);
   const { caller, requestId } = context;

@@ -10,7 +10,7 @@ import { LinkError } from "../../runtime/transport/link.ts";
 import { orLast, sessionText, trimmedText } from "../consistency/session.ts";
 import type { LocalShard } from "../local-shard.ts";
 import { restamped } from "../tokens/follower-sessions.ts";
-import { joinSeen } from "../tokens/tokens.ts";
+import { joinSeen } from "../tokens/join-seen.ts";
 import {
   byShardNumber,
   isSummaryOfAnyShard,
@@ -68,7 +68,7 @@ export class LongSessions {
   shortened(session: string | undefined): Promise<string> | null {
     if (session === undefined || session.length <= TINY_CHARS || !this.#local.plane.state?.homes.size) return null;
     try {
-      return this.#shorten(this.#local.tokens.openSessions(session)).then((text) =>
+      return this.#shorten(this.#local.tokens.sessions.openList(session)).then((text) =>
         text === null ? session : restamped(this.#local, text, session),
       );
     } catch (error) {
@@ -82,7 +82,7 @@ export class LongSessions {
   async after(before: readonly PartitionSeen[], now: readonly PartitionSeen[]): Promise<string | null> {
     const { tokens } = this.#local;
     const textOf = (seen: readonly PartitionSeen[]): string | null =>
-      tokens.session(seen) ?? trimmedText(this.#local, seen);
+      tokens.sessions.issue(seen) ?? trimmedText(this.#local, seen);
     const seen = joinSeen([...before, ...now]);
     const text = textOf(seen);
     if (text !== null) return text;

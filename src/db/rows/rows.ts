@@ -22,7 +22,7 @@ import type { LocalShard } from "../local-shard.ts";
 import { livesHere } from "../local-shard.ts";
 import { judgedBy, judgeOf } from "../rules/judge.ts";
 import { wroteOf } from "../shard/write-position.ts";
-import { joinSeen } from "../tokens/tokens.ts";
+import { joinSeen } from "../tokens/join-seen.ts";
 
 export type { Level, Page, PartitionSeen, WriteResult } from "../../replica/api.ts";
 export { ignoreTransient, isTransient, Unavailable } from "../../replica/api.ts";

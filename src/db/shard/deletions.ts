@@ -7,7 +7,7 @@ import { HoldsPlaces } from "../../replica/escrow/hold.ts";
 import { sleep } from "../../runtime/async/sleep.ts";
 import type { RowKey } from "../../storage/store.ts";
 import type { DatabaseDeps } from "../deps.ts";
-import { joinSeen } from "../tokens/tokens.ts";
+import { joinSeen } from "../tokens/join-seen.ts";
 import { wroteOf } from "./write-position.ts";
 
 /** The records to delete: all keys of a bucket that begin with the prefix. */

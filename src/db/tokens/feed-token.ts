@@ -57,12 +57,12 @@ export function policyHash(policyTag: string): number {
 
 /** The token of a position whose vectors `VectorSummaries.shorten` has made. Returns null if it would be too long. */
 export function feedToken(
-  tokens: Pick<Tokens, "feed">,
+  tokens: Pick<Tokens, "feeds">,
   scope: Scope,
   checkpoint: FeedCheckpoint,
   short: readonly PartitionSeen[],
 ): string | null {
-  return tokens.feed([...short.filter(({ vector }) => vector.size > 0), ...besidesSeen(scope, checkpoint)]);
+  return tokens.feeds.issue([...short.filter(({ vector }) => vector.size > 0), ...besidesSeen(scope, checkpoint)]);
 }
 
 function besidesSeen(scope: Scope, { reached, policies }: FeedCheckpoint): PartitionSeen[] {
@@ -103,11 +103,11 @@ interface MayBeShort {
 
 /** Throws InputError `bad-feed` if the text is not a token of this stream. */
 export function openFeedToken(
-  tokens: Pick<Tokens, "openFeed">,
+  tokens: Pick<Tokens, "feeds">,
   scope: Scope,
   text: string,
 ): FeedCheckpoint & MayBeShort {
-  const all = tokens.openFeed(text);
+  const all = tokens.feeds.open(text);
   const [hash = 0, endsMs = 0, policies = 0, latestMs = 0] = [0, 1, 2, 3].map((i) => factIn(all, FACTS + i));
   // Tokens of earlier versions have no hash of their scope.
   if (hash > 0) checkScope(scope, hash);
@@ -124,10 +124,10 @@ function between(all: readonly PartitionSeen[], from: number, to: number): Parti
 
 /** True if the token was made under rules for the same keys as the scope. If not, the reader has records that it must drop, or is
  *  missing some. Throws InputError `bad-feed` if the text is not a token. */
-export function hasSameRanges(tokens: Pick<Tokens, "openFeed" | "openHomeFeed">, scope: Scope, text: string): boolean {
+export function hasSameRanges(tokens: Pick<Tokens, "feeds">, scope: Scope, text: string): boolean {
   const hash = isHomeToken(text)
-    ? readHead(tokens.openHomeFeed(text.slice(HOME_PREFIX.length))).ranges
-    : factIn(tokens.openFeed(text), FACTS + 4);
+    ? readHead(tokens.feeds.openForHome(text.slice(HOME_PREFIX.length))).ranges
+    : factIn(tokens.feeds.open(text), FACTS + 4);
   return hash === rangesFingerprint(scope.ranges);
 }
 
@@ -148,13 +148,13 @@ export interface TokenCoverage {
 }
 
 /** Throws InputError `bad-feed` if the text is not a token. */
-export function openCoverage(tokens: Pick<Tokens, "readFeed" | "openHomeFeed">, text: string): TokenCoverage {
+export function openCoverage(tokens: Pick<Tokens, "feeds">, text: string): TokenCoverage {
   if (isHomeToken(text)) {
-    const inShards = tokens.openHomeFeed(text.slice(HOME_PREFIX.length));
+    const inShards = tokens.feeds.openForHome(text.slice(HOME_PREFIX.length));
     const { told, ...hashes } = readHead(inShards);
     return { ...hashes, prefixChars: told - 1, place: { inShards } };
   }
-  const { seen: all, isSure } = tokens.readFeed(text);
+  const { seen: all, isSure } = tokens.feeds.read(text);
   const fact = (i: number): number => factIn(all, FACTS + i);
   const vectors = { seen: between(all, 0, AHEAD), ahead: between(all, AHEAD, FACTS) };
   const place = { ...vectors, endsMs: fact(1), isSure, sums: sumsIn(all) };
@@ -178,16 +178,16 @@ export function isHomeToken(text: string): boolean {
 }
 
 /** Returns null if the token would be too long. */
-export function homeToken(tokens: Pick<Tokens, "homeFeed">, scope: Scope, places: Uint8Array): string | null {
+export function homeToken(tokens: Pick<Tokens, "feeds">, scope: Scope, places: Uint8Array): string | null {
   const head = new Writer().uint(scopeHash(scope) + (scope.ranges ? HAS_RANGES : 0));
   if (scope.ranges) head.uint(rangesFingerprint(scope.ranges));
-  const token = tokens.homeFeed(head.uint(coverageCode(scope)).raw(places).finish(), HOME_PREFIX.length);
+  const token = tokens.feeds.issueForHome(head.uint(coverageCode(scope)).raw(places).finish(), HOME_PREFIX.length);
   return token === null ? null : HOME_PREFIX + token;
 }
 
 /** Returns a reader of the token's shard positions. Throws InputError `bad-feed` if the text is not a token of this stream. */
-export function openHomeToken(tokens: Pick<Tokens, "openHomeFeed">, scope: Scope, text: string): Reader {
-  const input = tokens.openHomeFeed(text.slice(HOME_PREFIX.length));
+export function openHomeToken(tokens: Pick<Tokens, "feeds">, scope: Scope, text: string): Reader {
+  const input = tokens.feeds.openForHome(text.slice(HOME_PREFIX.length));
   checkScope(scope, readHead(input).scope);
   return input;
 }

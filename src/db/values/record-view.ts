@@ -169,7 +169,7 @@ export class RecordView {
     if (this.#context !== undefined) return this.#context;
     const { row, partition, contextVector: vector } = this.#found;
     const read = vector && partition !== undefined ? { partition, vector } : undefined;
-    this.#context = this.#parts.tokens.context(this.#key, row, this.#rowHash, read);
+    this.#context = this.#parts.tokens.contexts.ofRow(this.#key, row, this.#rowHash, read);
     return this.#context;
   }
 

@@ -23,7 +23,7 @@ test("a feed token returns the position from which it was made", () => {
 
 test("an old token that has only vectors is accepted for any stream", () => {
   const place = { reached: { seen, ahead: [], endsMs: 0, latestMs: 0 }, policies: null };
-  expect(openFeedToken(tokens, scope, tokens.feed(seen) ?? "")).toEqual(place);
+  expect(openFeedToken(tokens, scope, tokens.feeds.issue(seen) ?? "")).toEqual(place);
 });
 
 test("a token of another bucket's or prefix's stream is refused, and the error names the cause", async () => {

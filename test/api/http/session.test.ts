@@ -1,6 +1,6 @@
 import { describe, expect, test } from "vitest";
 import { VersionVector } from "../../../crdt/index.ts";
-import { MAX_SESSIONS } from "../../../src/db/tokens/tokens.ts";
+import { MAX_SESSIONS } from "../../../src/db/tokens/sessions.ts";
 import { present } from "../../../src/kernel/assert.ts";
 import { makeActorId, parseNodeId, parseRegion } from "../../../src/kernel/ids.ts";
 import { exchange, type Json, makeNode, type Node, OWNERS, slugOf, until } from "./harness.ts";
@@ -130,7 +130,7 @@ describe("sessions", () => {
     const actorOf = (n: number) => makeActorId(parseNodeId(`n-${n}`), node.nowMs, 2 ** 32 - 1 - n);
     const sessions = Array.from({ length: MAX_SESSIONS }, (_, token) => {
       const vector = new VersionVector(Array.from({ length: 10 }, (_, i) => [actorOf(10 * token + i), 1]));
-      return tokens.session([{ partition: 0, vector }]);
+      return tokens.sessions.issue([{ partition: 0, vector }]);
     });
     const { status, headers } = await node.call("PUT", "/v1/kv/b/k", { ...using(sessions.join()), body: "x" });
     expect([status, headers.get("starling-session")]).toEqual([204, null]);

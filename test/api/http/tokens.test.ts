@@ -14,7 +14,8 @@ import {
   writeDots,
 } from "../../../crdt/index.ts";
 import { rowFingerprint } from "../../../src/db/tokens/etag.ts";
-import { MAX_TOKEN_CHARS, Tokens } from "../../../src/db/tokens/tokens.ts";
+import { MAX_TOKEN_CHARS } from "../../../src/db/tokens/signer.ts";
+import { Tokens } from "../../../src/db/tokens/tokens.ts";
 import { toBase64Url, Writer } from "../../../src/kernel/bytes.ts";
 import { makeActorId, parseNodeId } from "../../../src/kernel/ids.ts";
 import { equalMacs, Mac } from "../../../src/kernel/mac.ts";
@@ -77,7 +78,7 @@ describe("tokens", () => {
       row.cells.set(dotKey(dot), { dot, path: [`${seq}`], content: seq === 1 ? counter : { kind: "flag" }, stamp });
     }
     const key = { bucket: "b", key: "k" };
-    const context = tokens.openContext(key, tokens.context(key, closeRow(row)) ?? "");
+    const context = tokens.contexts.open(key, tokens.contexts.ofRow(key, closeRow(row)) ?? "");
     expect(context).toMatchObject({ names: { ranges: [{ actor: actor(1), to: 2n }] } });
   });
 
@@ -85,8 +86,8 @@ describe("tokens", () => {
     const tokens = tokensOf(1, "c");
     await fc.assert(
       fc.property(seenArbitrary, (seen) => {
-        const token = tokens.session(seen);
-        const read = tokens.openSession(token ?? "");
+        const token = tokens.sessions.issue(seen);
+        const read = tokens.sessions.open(token ?? "");
         expect(read.map(({ partition, vector }) => [partition, vector.entries()])).toEqual(
           seen.map(({ partition, vector }) => [partition, vector.entries()]),
         );
@@ -96,14 +97,14 @@ describe("tokens", () => {
 
   test("a token with any character changed, cut off or appended to is refused", async () => {
     const tokens = tokensOf(1, "c");
-    const token = tokens.session([{ partition: 3, vector: new VersionVector([[actor(1), 9]]) }]) ?? "";
+    const token = tokens.sessions.issue([{ partition: 3, vector: new VersionVector([[actor(1), 9]]) }]) ?? "";
     await fc.assert(
       fc.property(fc.nat(token.length - 1), fc.constantFrom(..."AZaz09-_!="), (at, char) => {
         fc.pre(token[at] !== char);
         const forged = token.slice(0, at) + char + token.slice(at + 1);
-        expect(() => tokens.openSession(forged)).toThrow(/Starling-Session/);
-        expect(() => tokens.openSession(token.slice(0, at))).toThrow(/Starling-Session/);
-        expect(() => tokens.openSession(token + char)).toThrow(/Starling-Session/);
+        expect(() => tokens.sessions.open(forged)).toThrow(/Starling-Session/);
+        expect(() => tokens.sessions.open(token.slice(0, at))).toThrow(/Starling-Session/);
+        expect(() => tokens.sessions.open(token + char)).toThrow(/Starling-Session/);
       }),
     );
   });
@@ -111,13 +112,13 @@ describe("tokens", () => {
   test("another salt, another cluster, another purpose, another key: refused", () => {
     const tokens = tokensOf(1, "c");
     const key = { bucket: "b", key: "k" };
-    const context = tokens.context(key, { cells: new Map(), stubs: new Map() }) ?? "";
-    expect(tokens.openContext(key, context)).toEqual({ dots: [], ids: [] });
-    for (const other of [tokensOf(2, "c"), tokensOf(1, "d")]) expect(() => other.openContext(key, context)).toThrow();
-    expect(() => tokens.openContext({ bucket: "b", key: "l" }, context)).toThrow();
-    expect(() => tokens.openContext({ bucket: "bk", key: "" }, context)).toThrow();
-    expect(() => tokens.openSession(context)).toThrow();
-    expect(() => tokens.openCursor("", context)).toThrow();
+    const context = tokens.contexts.ofRow(key, { cells: new Map(), stubs: new Map() }) ?? "";
+    expect(tokens.contexts.open(key, context)).toEqual({ dots: [], ids: [] });
+    for (const other of [tokensOf(2, "c"), tokensOf(1, "d")]) expect(() => other.contexts.open(key, context)).toThrow();
+    expect(() => tokens.contexts.open({ bucket: "b", key: "l" }, context)).toThrow();
+    expect(() => tokens.contexts.open({ bucket: "bk", key: "" }, context)).toThrow();
+    expect(() => tokens.sessions.open(context)).toThrow();
+    expect(() => tokens.cursors.open("", context)).toThrow();
   });
 
   describe("of a row with live dots, whose mark is their MAC", () => {
@@ -141,15 +142,16 @@ describe("tokens", () => {
     });
     const markOf = (row: Row): string =>
       rowFingerprint(rowDigest(sha256, salt, hashKey(sha256, salt, key.bucket, key.key), row));
-    const contextOf = (live: readonly Dot[]): string => tokens.context(key, rowOf(live), markOf(rowOf(live))) ?? "";
+    const contextOf = (live: readonly Dot[]): string =>
+      tokens.contexts.ofRow(key, rowOf(live), markOf(rowOf(live))) ?? "";
 
     test("a context says again which they are, at any node of the cluster and for this key only", () => {
       const context = contextOf(dots);
       const unnamed = { source: "context", dots };
-      expect(tokensOf(1, "c").openContext(key, context)).toEqual({ dots, ids: [], unnamed });
-      expect(() => tokensOf(2, "c").openContext(key, context)).toThrow(/Starling-Context/);
-      expect(() => tokens.openContext({ bucket: "b", key: "l" }, context)).toThrow(/Starling-Context/);
-      expect(() => tokens.openSession(context)).toThrow(/Starling-Session/);
+      expect(tokensOf(1, "c").contexts.open(key, context)).toEqual({ dots, ids: [], unnamed });
+      expect(() => tokensOf(2, "c").contexts.open(key, context)).toThrow(/Starling-Context/);
+      expect(() => tokens.contexts.open({ bucket: "b", key: "l" }, context)).toThrow(/Starling-Context/);
+      expect(() => tokens.sessions.open(context)).toThrow(/Starling-Session/);
     });
 
     test("one that names other dots is refused, and before they are counted out", () => {
@@ -158,7 +160,7 @@ describe("tokens", () => {
       const fewer = new Writer();
       writeDots(fewer, dots.slice(1));
       for (const written of [million, fewer.finish(), new Uint8Array(0)])
-        expect(() => tokens.openContext(key, `${toBase64Url(written)}.${mark}`)).toThrow(/Starling-Context/);
+        expect(() => tokens.contexts.open(key, `${toBase64Url(written)}.${mark}`)).toThrow(/Starling-Context/);
     });
 
     test("one with any character changed, cut off or appended to is refused", async () => {
@@ -171,7 +173,7 @@ describe("tokens", () => {
             context.slice(0, at),
             context + char,
           ])
-            expect(() => tokens.openContext(key, forged)).toThrow(/Starling-Context/);
+            expect(() => tokens.contexts.open(key, forged)).toThrow(/Starling-Context/);
         }),
       );
     });
@@ -180,7 +182,7 @@ describe("tokens", () => {
       const many = Array.from({ length: 2_000 }, (_, n): Dot => ({ actor: actor(1), seq: 3 * n + 1 }));
       const context = contextOf(many);
       expect(context.length).toBeLessThanOrEqual(MAX_TOKEN_CHARS);
-      expect(tokens.openContext(key, context)).toEqual({
+      expect(tokens.contexts.open(key, context)).toEqual({
         vector: new VersionVector([[actor(1), 5_998]]),
         abridged: {},
       });
@@ -199,8 +201,8 @@ describe("tokens", () => {
     const tokens = tokensOf(1, "c");
     const vectors = (actors: number): VersionVector =>
       new VersionVector(Array.from({ length: actors }, (_, n) => [actor(n), 1e9]));
-    expect(tokens.session([{ partition: 0, vector: vectors(10) }])?.length).toBeLessThanOrEqual(MAX_TOKEN_CHARS);
-    expect(tokens.session([{ partition: 0, vector: vectors(40) }])).toBeNull();
+    expect(tokens.sessions.issue([{ partition: 0, vector: vectors(10) }])?.length).toBeLessThanOrEqual(MAX_TOKEN_CHARS);
+    expect(tokens.sessions.issue([{ partition: 0, vector: vectors(40) }])).toBeNull();
   });
 });
 
@@ -208,9 +210,9 @@ test("an abbreviated session holds 60 writers, and none that it can't tell apart
   const tokens = new Tokens({ sha256, salt: new Uint8Array(16), clusterId: "c" });
   const tokenOf = (randoms: number[]) => {
     const actors = randoms.map((random, i) => makeActorId(parseNodeId(`n-${i}`), 1e12, random));
-    return tokens.abbreviatedSession([{ partition: 5, vector: new VersionVector(actors.map((one) => [one, 2e6])) }]);
+    return tokens.sessions.abbreviated([{ partition: 5, vector: new VersionVector(actors.map((one) => [one, 2e6])) }]);
   };
   const distinct = (length: number) => Array.from({ length }, (_, i) => 2 ** 32 - 1 - i);
-  expect(tokens.openSession(tokenOf(distinct(60)) ?? "")[0]?.vector.size).toBe(60);
+  expect(tokens.sessions.open(tokenOf(distinct(60)) ?? "")[0]?.vector.size).toBe(60);
   expect([tokenOf(distinct(70)), tokenOf([7, 7])]).toEqual([null, null]);
 });

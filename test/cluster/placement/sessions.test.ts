@@ -2,7 +2,7 @@ import { describe, expect, it, vi } from "vitest";
 import { VersionVector } from "../../../crdt/index.ts";
 import { RESPONSE_SESSIONS_MAX, sessionList } from "../../../src/db/consistency/session.ts";
 import { SHORT_CHARS } from "../../../src/db/router/long-sessions.ts";
-import { MAX_TOKEN_CHARS } from "../../../src/db/tokens/tokens.ts";
+import { MAX_TOKEN_CHARS } from "../../../src/db/tokens/signer.ts";
 import type { PartitionSeen } from "../../../src/replica/api.ts";
 import { put, ReplicaCluster } from "../../replica/cluster.ts";
 import type { SimCluster } from "../../sim/cluster.ts";

@@ -1,6 +1,8 @@
 import { expect, onTestFinished, test, vi } from "vitest";
 import { NOTIFIED_AT_ONCE } from "../../../src/db/changes/followers.ts";
-import { MAX_FEED_CHARS, MAX_SESSIONS, MAX_TOKEN_CHARS } from "../../../src/db/tokens/tokens.ts";
+import { MAX_FEED_CHARS } from "../../../src/db/tokens/feeds.ts";
+import { MAX_SESSIONS } from "../../../src/db/tokens/sessions.ts";
+import { MAX_TOKEN_CHARS } from "../../../src/db/tokens/signer.ts";
 import { LruMap } from "../../../src/kernel/lru-map.ts";
 import { ChangedKeys } from "../../../src/replica/read/changed-keys.ts";
 import { StreamBudget } from "../../../src/security/auth/stream-budget.ts";

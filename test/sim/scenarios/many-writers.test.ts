@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
 import { type Entry, encodeEntry } from "../../../crdt/index.ts";
 import { partitionOfKey } from "../../../src/db/local-shard.ts";
-import { MAX_TOKEN_CHARS } from "../../../src/db/tokens/tokens.ts";
+import { MAX_TOKEN_CHARS } from "../../../src/db/tokens/signer.ts";
 import { makeActorId, parseNodeId } from "../../../src/kernel/ids.ts";
 import { sha256 } from "../../../src/runtime/env/real/env.ts";
 import { SimCluster } from "../cluster.ts";

@@ -1,5 +1,5 @@
 import { expect, it, vi } from "vitest";
-import { Tokens } from "../../../src/db/tokens/tokens.ts";
+import { ContextTokens } from "../../../src/db/tokens/contexts.ts";
 import { inCluster } from "../../cluster/control-plane/clusters.ts";
 import type { SimCluster } from "../cluster.ts";
 import { founded, nodesIn, sendJson, setHome } from "../homes.ts";
@@ -28,10 +28,15 @@ async function contextOf(c: SimCluster, key: string): Promise<Record<string, str
 
 /** A context as nodes issued it below feature level 5. */
 function oldContextOf(c: SimCluster, key: string): Promise<Record<string, string>> {
-  const { context } = Tokens.prototype;
-  const spy = vi.spyOn(Tokens.prototype, "context").mockImplementation(function (this: Tokens, key, row, ...rest) {
+  const { ofRow } = ContextTokens.prototype;
+  const spy = vi.spyOn(ContextTokens.prototype, "ofRow").mockImplementation(function (
+    this: ContextTokens,
+    key,
+    row,
+    ...rest
+  ) {
     const cells = new Map([...row.cells].map(([at, cell]) => [at, { ...cell, content: { kind: "flag" } as never }]));
-    return context.call(this, key, { ...row, cells }, ...rest);
+    return ofRow.call(this, key, { ...row, cells }, ...rest);
   });
   return contextOf(c, key).finally(() => spy.mockRestore());
 }

@@ -156,7 +156,7 @@ class UpstreamProxy implements Handlers {
       const response = await receiveResponse(call, channel, first, node);
       // A client without a session also expects to read here what it has just written.
       const session = headerOf(response, "starling-session");
-      if (session) await replica.waitFor(tokens.openSessions(session), ARRIVAL_MS).catch(ignoreTransient);
+      if (session) await replica.waitFor(tokens.sessions.openList(session), ARRIVAL_MS).catch(ignoreTransient);
       if (changesState) await within(env, ARRIVAL_MS, this.#upstream.learnFrom(node));
       return request.route === "post /v1/import" ? await this.#afterImport(call, response) : response;
     } catch (error) {
@@ -168,7 +168,8 @@ class UpstreamProxy implements Handlers {
   async #afterImport(call: HttpRequest, response: AnyResponse): Promise<AnyResponse> {
     const { env, replica, tokens } = this.#api;
     await replica.followerSync?.reach(env.clock.monotonicMs(), ARRIVAL_MS);
-    return withHeader(response, "starling-session", call.headers.get("starling-session") ?? tokens.session([]) ?? "");
+    const unchanged = call.headers.get("starling-session") ?? tokens.sessions.issue([]) ?? "";
+    return withHeader(response, "starling-session", unchanged);
   }
 
   /** Stamps the session token of the response. If another node has responded, that node may have left more out of the session. */

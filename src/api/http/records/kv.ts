@@ -42,7 +42,7 @@ async function readElsewhere(api: Api, call: HttpRequest, target: Target): Promi
   const session = response.headers["starling-session"];
   if (bucket === null || key === null || !session) return response;
   const partition = partitionOfKey(api, { bucket, key });
-  const seen = api.tokens.openSessions(session).find((entry) => entry.partition === partition);
+  const seen = api.tokens.sessions.openList(session).find((entry) => entry.partition === partition);
   if (seen) api.replica.noteShownElsewhere({ bucket, key }, seen);
   return response;
 }

@@ -29,7 +29,9 @@ import * as recordsBatch from "../../../../src/db/records/batch.ts";
 import * as deviceMarks from "../../../../src/db/records/device-marks.ts";
 import * as editNames from "../../../../src/db/records/edits/names.ts";
 import * as requestLimits from "../../../../src/db/request-limits.ts";
-import * as tokensTokens from "../../../../src/db/tokens/tokens.ts";
+import * as tokensFeeds from "../../../../src/db/tokens/feeds.ts";
+import * as tokensSessions from "../../../../src/db/tokens/sessions.ts";
+import * as tokensSigner from "../../../../src/db/tokens/signer.ts";
 import * as valuesJson from "../../../../src/db/values/json.ts";
 import * as ttl from "../../../../src/db/values/ttl.ts";
 import * as memorySizes from "../../../../src/kernel/memory-sizes.ts";
@@ -63,7 +65,7 @@ export const DATA: readonly Section[] = [
       ],
       [
         "`Starling-Context` that survives a move",
-        `ids and counts that fit into ${count(tokensTokens.MAX_TOKEN_CHARS)} characters`,
+        `ids and counts that fit into ${count(tokensSigner.MAX_TOKEN_CHARS)} characters`,
         "400 `bad-context`",
       ],
       ["deletes of counters remembered in one record", count(exactRemoval.TOMBSTONES_MAX)],
@@ -169,12 +171,12 @@ No such limit applies to a single record, or to the records that a replica loads
       ],
       [
         "session tokens in a request; in a response",
-        `${count(tokensTokens.MAX_SESSIONS)}; ${count(consistencySession.RESPONSE_SESSIONS_MAX)}`,
+        `${count(tokensSessions.MAX_SESSIONS)}; ${count(consistencySession.RESPONSE_SESSIONS_MAX)}`,
         "`Starling-Session`",
       ],
       [
         "length of a session token",
-        `${count(tokensTokens.MAX_TOKEN_CHARS)} characters`,
+        `${count(tokensSigner.MAX_TOKEN_CHARS)} characters`,
         "`Starling-Session-Omitted: too-large`",
       ],
       ["wait at a node that is catching up", seconds(readiness.WAIT_MS), "503 `catching-up`"],
@@ -190,7 +192,7 @@ No such limit applies to a single record, or to the records that a replica loads
         "`replication.history`",
       ],
       ["heartbeat interval", seconds(eventQueue.HEARTBEAT_MS)],
-      ["length of a feed token", `${count(tokensTokens.MAX_FEED_CHARS)} characters`],
+      ["length of a feed token", `${count(tokensFeeds.MAX_FEED_CHARS)} characters`],
       ["wait for a session before the stream starts", seconds(consistencySession.SESSION_MS), "504 `session-not-met`"],
       ["time without a shard's holder before the stream ends", seconds(mergedFeed.WITHOUT_HOLDER_MS)],
       ["device id", `1 to ${count(deviceMarks.DEVICE_CHARS_MAX)} of \`A-Z a-z 0-9 _ -\``],
