@@ -12,7 +12,6 @@ import type { Agent } from "./agent.ts";
 import type { CatalogSync } from "./catalog-sync.ts";
 import { addressOf, type Instance } from "./instance.ts";
 import type { Result } from "./probes.ts";
-import { notOffered } from "./registration.ts";
 
 /** A client's command for the owner of an instance. Other nodes forward it as JSON. */
 export type AgentCommand =
@@ -20,9 +19,6 @@ export type AgentCommand =
   | { readonly check: string; readonly result: Result }
   /** Without a reason, the maintenance ends. */
   | { readonly maintain: string; readonly reason: string | null };
-
-/** The response of earlier versions, which mistake a maintenance command for a deregistration without an id. */
-const EARLIER_VERSION_ERROR = "Unknown service ID undefined";
 
 const idIn = (command: AgentCommand): string =>
   "check" in command ? command.check : "maintain" in command ? command.maintain : command.deregister;
@@ -63,11 +59,7 @@ export class AgentRouter {
     const response = await this.#rpc.call(instance.node, `order/${JSON.stringify(command)}`, by);
     if (response && response.status < 500) {
       if (response.status === 200) return;
-      const detail = fromUtf8(response.body as Uint8Array);
-      // After a 404, the client would re-register an instance that still exists.
-      if ("maintain" in command && detail === EARLIER_VERSION_ERROR)
-        throw notOffered(`${instance.node}, which owns the instance, runs a version without maintenance: upgrade it`);
-      throw new ProblemError("refused-by-owner", detail, { status: response.status });
+      throw new ProblemError("refused-by-owner", fromUtf8(response.body as Uint8Array), { status: response.status });
     }
     // Look the instance up again: the call may have taken long, and a deregistration that arrived meanwhile must not be undone.
     const current = this.#findTarget(command, host);

@@ -5,7 +5,7 @@ import { type GatewayParts, inBackground } from "../gateway/gateway.ts";
 import type { GatewayRpc } from "../gateway/rpc.ts";
 import { type Liveness, NodeLiveness } from "./node-liveness.ts";
 
-/** The request that asks a node whether it runs checks. Earlier versions mistake it for a command with an unknown id, and refuse it. */
+/** The request that asks a node whether it runs checks. Nodes of 0.2.0 expect exactly this text. */
 export const RUNS_CHECKS = 'checks/{"deregister":""}';
 const POLL_EVERY_MS = 10_000;
 

@@ -67,7 +67,7 @@ export class Transaction {
     return replies;
   }
 
-  /** Holders of earlier releases can't run programs, so a transaction is one only if it has to be. */
+  /** Plain calls are cheaper than a program, so a transaction runs as a program only if it has to. */
   async #commit(executor: Executor, watched: readonly Watched[]): Promise<Outcome[] | null> {
     const commands = this.#queued.filter((command) => command.kind !== "local");
     const plans = commands.flatMap((command) => (command.kind === "calls" ? [command.plan] : []));

@@ -25,7 +25,7 @@ import { type Differences, linesOfDifferences, type SimulationRequest, simulateA
 const CONFLICTS = "/v1/conflicts";
 const NDJSON = "application/x-ndjson";
 const SENDS_JSON = { "content-type": JSON_TYPE };
-/** Holders refuse these parameters on the routes of conflicts. */
+/** As in 0.2.0, these requests don't pass the context's levels and timeout on to the holder. */
 const NO_LEVELS = { r: undefined, w: undefined, timeoutMs: undefined };
 
 /** Reads a query from the parameters of a client or of another node. An invalid number becomes NaN, which the operation refuses. */
@@ -250,16 +250,10 @@ export const SIMULATE: ShardOp<SimulationRequest, Differences> = {
       headers: { ...SENDS_JSON, accept: NDJSON },
       body: JSON.stringify(policy),
     }),
-    // Released nodes forward a client's request without validating it.
     input({ named, parameters, body }) {
-      const { prefix, limit: _, ...others } = Object.fromEntries(parameters);
-      for (const name of Object.keys(others))
-        throw new InputError(
-          "unknown-parameter",
-          `${JSON.stringify(name.slice(0, 80))} is no parameter of this call; it has prefix, limit`,
-        );
+      const prefix = parameters.get("prefix");
       return {
-        place: check(placeSchema, { bucket: named, ...(prefix !== undefined && { prefix }) }, "bad-bucket"),
+        place: check(placeSchema, { bucket: named, ...(prefix !== null && { prefix }) }, "bad-bucket"),
         policy: check(policySchema, parseJson(body), "bad-policy"),
       };
     },

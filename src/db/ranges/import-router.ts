@@ -65,7 +65,7 @@ function partOp(name: string, isDryRun: boolean): ShardOp<readonly PartLine[], P
       request(lines) {
         const out = new Writer();
         for (const { number, bytes } of lines) out.uint(number).bytes(bytes);
-        // Holders of earlier releases know a dry run only by this parameter.
+        // The request is the same as in 0.2.0. The holder recognizes a dry run by the operation's name.
         return { parameters: { dryRun: isDryRun ? "" : undefined }, body: out.finish() };
       },
       input({ body }) {
@@ -109,7 +109,7 @@ function partOp(name: string, isDryRun: boolean): ShardOp<readonly PartLine[], P
 }
 
 export const IMPORT_PART: ReturnType<typeof partOp> = partOp("import-part", false);
-/** A dry run has its own name, because holders that don't know dry runs would ignore the parameter and write. They refuse this name. */
+/** The dry run of `IMPORT_PART`. */
 export const IMPORT_TRIAL: ReturnType<typeof partOp> = partOp("import-trial", true);
 
 interface QueuedLine extends PartLine {

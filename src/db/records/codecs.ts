@@ -274,7 +274,7 @@ const inBody = jsonCodec<BatchPart, PartResult>(asIs<BatchPart>(partJson), {
   decode: (json) => parseBody(partResultJson, json),
 });
 
-/** Released nodes pass on their client's `Prefer` header, and read it there. */
+/** Nodes of 0.2.0 send and expect `isMinimal` as a `Prefer` header. */
 export const BATCH_CODEC: Codec<BatchPart, PartResult> = {
   ...inBody,
   request: ({ isMinimal, ...part }) => ({

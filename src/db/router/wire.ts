@@ -103,7 +103,7 @@ export function bytesOf(body: Uint8Array | string = EMPTY_BYTES): Uint8Array {
   return typeof body === "string" ? utf8(body) : body;
 }
 
-/** A holder of an earlier release refuses parameters that a route doesn't have, so a context should set only what its operation uses. */
+/** Encodes a request and its context. `received` is the inverse. */
 export function headOf(op: { name: string; isRead: boolean }, context: Context, request: WireRequest): RequestHead {
   const { caller, requestId, from, session, idempotencyKey, reason, readLevel, writeLevel, timeoutMs } = context;
   const { method = op.isRead ? "GET" : "POST", path = `/${op.name}`, named = "" } = request;
@@ -162,7 +162,6 @@ export function received(head: RequestHead, bytes: Uint8Array = EMPTY_BYTES): [C
   return [context, { method, path, named, headers, parameters, body: new Uint8Array(bytes) }];
 }
 
-/** Nodes of earlier releases pass the client's text on unchecked. */
 function timeoutIn(text: string | null): number | undefined {
   if (text === null) return undefined;
   if (/^\d{1,15}$/.test(text) && Number(text) <= TIMEOUT_MS_MAX) return Number(text);

@@ -100,7 +100,8 @@ async function compare(log: AuditLog, peer: Peer, nodeLog: Pick<Env["log"], "war
   try {
     ({ heads } = await callRpc(peer, HEADS, {}, TIMEOUT_MS));
   } catch (error) {
-    if (error instanceof LinkError || error instanceof InputError) return false; // the peer is down again, or runs an earlier version
+    // The peer is down again, or its response is malformed.
+    if (error instanceof LinkError || error instanceof InputError) return false;
     throw error;
   }
   const lost = await log.findMissing(heads);

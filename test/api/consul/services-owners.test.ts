@@ -1,7 +1,5 @@
-import { expect, it, onTestFinished, vi } from "vitest";
-import { AgentRouter } from "../../../src/api/consul/agent-routing.ts";
+import { expect, it } from "vitest";
 import { CODE, encodeName } from "../../../src/api/consul/dns-wire.ts";
-import { textAnswer } from "../../../src/api/listener/gateway-port.ts";
 import { present } from "../../../src/kernel/assert.ts";
 import { concatBytes, fromHex } from "../../../src/kernel/bytes.ts";
 import { settingsOf } from "../../runtime/config/settings-of.ts";
@@ -46,15 +44,6 @@ it("an order doesn't reach the instance of another host that has the same id", (
         [],
         ["db-5432"],
       ]);
-      // An owner of an earlier version knows no maintenance, and gives this answer.
-      const earlier = vi
-        .spyOn(AgentRouter.prototype, "handleForwarded")
-        .mockResolvedValue(textAnswer(404, "Unknown service ID undefined"));
-      onTestFinished(() => earlier.mockRestore());
-      expect(await ask(c, "eu3", "PUT /v1/agent/service/maintenance/web-80?enable=true")).toMatchObject({
-        status: 501,
-        text: expect.stringContaining("eu2, which owns the instance, runs a version without maintenance"),
-      });
     },
     THREE,
   ));

@@ -4,7 +4,7 @@ import type { HeldShard } from "../../../cluster/placement/shards/held-shard.ts"
 import type { Delivery, RouteOptions, Router } from "../../../db/api.ts";
 import { InputError } from "../../../kernel/assert.ts";
 import type { Channel, Message } from "../../../runtime/transport/channels.ts";
-import { checkEncoding, hasContent } from "../../listener/body.ts";
+import { hasContent } from "../../listener/body.ts";
 import type { HttpRequest } from "../../listener/request.ts";
 import { type Api, apiOfShard, problemAnswer } from "../handler/api.ts";
 import {
@@ -115,8 +115,6 @@ export async function handleAt(
   try {
     const handler = handlers.get(route);
     if (!handler) throw new InputError("not-found", `the holder ${api.replica.node} has no call ${route}: upgrade it`);
-    // Nodes of earlier releases forward an encoded body, and leave its refusal to this node.
-    checkEncoding(call);
     return await handler(budget ? { ...call, budget } : call, named);
   } catch (error) {
     return problemAnswer(api, call, error);

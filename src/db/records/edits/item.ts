@@ -95,8 +95,8 @@ export function requestOfItem(local: LocalShard, request: ClientWrite, state: It
   };
 }
 
-/** A device that sets a TTL names the incarnations that it showed, among its values. Older clients name only values, but an incarnation has
- *  the id of the values that created the record. */
+/** A device that sets a TTL names the incarnations that it showed, among its values. A client may also name only
+ *  values, because an incarnation has the id of the values that created the record. */
 function isOfShownRecord({ ids }: Names): (value: Cell) => boolean {
   const isNamed = memberOf(ids);
   return ({ stamp: { incarnations = [], lifetimes = [] } }) => incarnations.some(isNamed) || lifetimes.some(isNamed);
