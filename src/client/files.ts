@@ -58,10 +58,10 @@ export interface Uplink {
   readonly beforeRetry?: (error: unknown, failures: number) => Promise<void>;
 }
 
-/** What a node has of an upload. Nodes that take no fragments leave out `partial`. */
+/** What a node has of an upload. */
 interface UploadStatus {
   readonly parts: readonly number[];
-  readonly partial?: { readonly part: number; readonly size: number } | null;
+  readonly partial: { readonly part: number; readonly size: number } | null;
 }
 
 /** Uploads the files of these operations, skipping the bytes that the node already has. Only one part at a time is in memory. */
@@ -109,7 +109,7 @@ async function sendMissing(
     const start = part * PART_BYTES;
     const partSize = Math.min(PART_BYTES, bytes.size - start);
     for (let offset = partial?.part === part ? partial.size : 0; offset < partSize;) {
-      const size = Math.min(partSize - offset, partial === undefined ? PART_BYTES : pace.bytes);
+      const size = Math.min(partSize - offset, pace.bytes);
       const body = await partOf(bytes, start + offset, start + offset + size);
       const fragment = size < partSize ? `&offset=${offset}&partSize=${partSize}` : "";
       try {

@@ -40,10 +40,6 @@ test("kv attach sends only the parts that are missing or differ, and attaches wi
   ]);
 });
 
-test("kv attach sends the whole file if the node lists no hashes", async () => {
-  expect(await run({ parts: [0] })).toEqual(["GET", `PUT ${hashesOf(Buffer.concat(PARTS)).parts}`]);
-});
-
 test("kv attach deletes a refused upload, and keeps an interrupted one", async () => {
   const details = HASHES.parts.map((hash, part) => ({ part, hash }));
   expect(await run({ details }, new CliError(EXIT.refused, "no"))).toContain("DELETE");

@@ -32,7 +32,7 @@ function fakeNode(): { readonly parts: Buffer[]; readonly fetch: NonNullable<Opt
   const parts: Buffer[] = [];
   const send: NonNullable<Options["fetch"]> = async (url, { method, body } = {}) => {
     if (method === "PUT") parts.push(Buffer.from(body as ArrayBuffer));
-    const text = String(url).includes("/v1/files") ? TEXT : '{"parts":[]}';
+    const text = String(url).includes("/v1/files") ? TEXT : '{"parts":[],"partial":null}';
     return new NodeResponse(text, { headers: { "starling-node": "eu" } });
   };
   return { parts, fetch: send };
@@ -83,18 +83,6 @@ describe.each<[string, () => void, Sources]>([
     end.abort("enough");
     await expect(record.download(file, { signal: end.signal })).rejects.toBe("enough");
   });
-});
-
-test("a node that takes no fragments gets the whole part again after a break", async () => {
-  const node = fakeNode();
-  const queries: string[] = [];
-  const send: typeof node.fetch = (url, init) =>
-    init?.method === "PUT" && queries.push(String(url).replace(/.*upload=[^&]*/, "")) === 1
-      ? Promise.reject(new TypeError("fetch failed"))
-      : node.fetch(url, init);
-  const bucket = connect({ nodes: ["http://eu"], fetch: send }).bucket<Files>("b");
-  await bucket.at("k").edit((it) => it.attach(LARGE));
-  expect([queries, md5(Buffer.concat(node.parts))]).toEqual([["&part=0", "&part=0", "&part=1"], md5(LARGE)]);
 });
 
 test("a File of Expo that has grown since `attach` is refused", async () => {

@@ -36,8 +36,6 @@ export async function attachFile(client: NodeClient, attachment: Attachment): Pr
   const upload = hashOfParts(sha256, [hash, ...field]);
   const path = keyPath("/v1/uploads", bucket, key, { upload });
   const { details } = await client.get(path);
-  // Without hashes, there is no way to verify that the parts on the node belong to this file.
-  if (!details) return sendInOneRequest(client, attachment);
   const stored = new Map(details.map((detail) => [detail.part, detail.hash]));
   try {
     for (const [part, wanted] of hashes.entries())

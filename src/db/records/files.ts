@@ -65,9 +65,8 @@ export interface Fragment {
 /** What a holder has of an upload. */
 export type UploadStatus = {
   readonly parts: number[];
-  /** Absent while a holder may be of a release without it, and so is `partial`. */
-  readonly details?: PartDetails[];
-  readonly partial?: { readonly part: number; readonly size: number } | null;
+  readonly details: PartDetails[];
+  readonly partial: { readonly part: number; readonly size: number } | null;
 };
 
 /** Uploads and downloads of the files of records. Bytes pass through this node a part at a time, and only holders store them. Callers
@@ -133,9 +132,12 @@ export class Files {
 
   async parts(context: Context, upload: Upload): Promise<UploadStatus> {
     const details = await this.#callHolder(DESCRIBE_PARTS, context, upload);
-    const status = { parts: details.map(({ part }) => part), details };
     const partial = await this.#callHolder(GET_PARTIAL, context, upload);
-    return { ...status, partial: partial && { part: partial.partOf, size: partial.body.size } };
+    return {
+      parts: details.map(({ part }) => part),
+      details,
+      partial: partial && { part: partial.partOf, size: partial.body.size },
+    };
   }
 
   /** Releases an upload's share of the quota and of its caller's limit. An unknown upload is not an error. */
