@@ -8,6 +8,9 @@ import type { PartitionSeen } from "../types/records.ts";
 // A short form of all vectors of a replica: for each writer, how many dots of its runs they cover in all partitions. A
 // writer pushes its entries in one order, so the log of any node leads back to the vectors (log-positions.ts). A hash
 // proves that they are the same. Only feed tokens that were issued below feature level 5 have this form.
+//
+// A feed could send a snapshot in place of reading such a token. But clients also write with their last token
+// (`Starling-Seen`), and that write could then replace none of the values that its writer saw.
 
 export interface WriterSums {
   /** By `writerOf`. If there is only ALL_WRITERS, it leads back only in a log that has passed through the same

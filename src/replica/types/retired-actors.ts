@@ -3,7 +3,11 @@ import { type ActorId, nodeOfActor, startOfActor } from "../../kernel/ids.ts";
 import type { Commit } from "../../storage/store.ts";
 import { type ActorDigest, actorDigestOf } from "./actor-digest.ts";
 
-// The set of retired actors, which keeps version vectors from growing with each restart.
+// The set of retired actors, which keeps session tokens from growing with each restart.
+//
+// Vector summaries (vector-summary.ts) can't replace it. A session's summary covers all partitions, so a node that is
+// missing only writes to other keys would refuse the session. Omitting all that every owner has keeps a token short,
+// too, but then a node whose disk was rolled back serves old values, so only tokens that are too long otherwise do so.
 
 /** Runs of one node that began before `beforeMs`. They are over, and every owner has all their entries. */
 export interface RunsBefore {
