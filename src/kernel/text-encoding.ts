@@ -1,59 +1,80 @@
 import { InputError } from "./assert.ts";
 import { concatBytes, EMPTY_BYTES, fromUtf8, utf8 } from "./bytes.ts";
 
-// Detects the encoding of text files and converts them to UTF-8. Windows programs and spreadsheets put a byte-order mark before UTF-8, or
-// write UTF-16.
-
-export type Encoding = "UTF-8" | "UTF-16LE" | "UTF-16BE";
+// Decodes users' files by one rule: UTF-16 if the file begins with its byte order mark, otherwise the encoding that the
+// user named, otherwise UTF-8. Bytes that are invalid in that encoding are an error.
 
 const UTF8_BOM = [0xef, 0xbb, 0xbf];
-
-/** The magic numbers of formats that users mistake for text. */
-const NON_TEXT_FORMATS: readonly (readonly [name: string, start: readonly number[]])[] = [
-  ["gzip: unpack it first", [0x1f, 0x8b]],
-  ["Zstandard: unpack it first", [0x28, 0xb5, 0x2f, 0xfd]],
-  ["a ZIP archive, as .xlsx and .docx are: unpack it, or save it as text", [0x50, 0x4b, 0x03, 0x04]],
-  ["UTF-32: save it as UTF-8", [0xff, 0xfe, 0x00, 0x00]],
-  ["UTF-32: save it as UTF-8", [0x00, 0x00, 0xfe, 0xff]],
-];
-/** How many bytes are inspected to detect the format, however the file is split into pieces. Text may contain a stray control character;
- *  in binary data, about every tenth byte is one. */
+const NEWLINE = 10;
+/** How many bytes at the start of a file must be free of NUL, however the file is split into pieces. */
 const START_BYTES = 512;
-const BYTES_PER_CONTROL = 32;
 
-function startsWith(bytes: Uint8Array, start: readonly number[]): boolean {
-  return start.every((byte, i) => bytes[i] === byte);
+export const NOT_UTF8 =
+  "is not UTF-8: the file was saved as Latin-1 (Windows-1252) or in another old encoding. Save it as UTF-8";
+
+/** Returns the label of a file's encoding, for TextDecoder. */
+export function encodingOf([first, second]: Uint8Array, named: string | null = null): string {
+  if (first === 0xff && second === 0xfe) return "utf-16le";
+  if (first === 0xfe && second === 0xff) return "utf-16be";
+  return named ?? "utf-8";
 }
 
-/** Finds a text's encoding from its first bytes. Throws InputError `not-text`, which says what the file is instead. */
-export function encodingOf(start: Uint8Array): Encoding {
-  const other = NON_TEXT_FORMATS.find(([, bytes]) => startsWith(start, bytes));
-  if (other) throw notText(other[0]);
-  // Our inputs begin with ASCII characters, so in UTF-16 without a byte-order mark every other byte is 0.
-  const [a, b, c, d] = start;
-  if (startsWith(start, [0xff, 0xfe]) || (a && b === 0 && c && d === 0)) return "UTF-16LE";
-  if (startsWith(start, [0xfe, 0xff]) || (a === 0 && b && c === 0 && d)) return "UTF-16BE";
-  const sample = start.subarray(0, START_BYTES);
-  if (sample.filter(isControl).length * BYTES_PER_CONTROL > sample.length) throw notText("some binary format");
-  return "UTF-8";
+/** Like `encodingOf`, but throws InputError `not-text` if the file's start has a NUL character. NUL is valid UTF-8, but
+ *  none of our formats allows it. Without this check, an import would refuse each "line" of an archive separately. */
+export function checkedEncodingOf(start: Uint8Array, named: string | null = null): string {
+  const encoding = encodingOf(start, named);
+  if (new TextDecoder(encoding).decode(start.subarray(0, START_BYTES)).includes("\0"))
+    throw new InputError(
+      "not-text",
+      "this is not text, because it contains NUL bytes. Unpack an archive, and save a spreadsheet as CSV. " +
+        "Save UTF-16 without a byte order mark as UTF-8",
+    );
+  return encoding;
 }
 
-function notText(what: string): InputError {
-  return new InputError("not-text", `this is not text but ${what}`);
+function invalidText(encoding: string): InputError {
+  return new InputError("not-text", `this is not valid ${encoding.toUpperCase()} text: save it as UTF-8`);
 }
 
-/** Tab, line ends, form feed and the escape character of ANSI colours count as text. */
-function isControl(byte: number): boolean {
-  return byte < 0x09 || (byte > 0x0d && byte < 0x20 && byte !== 0x1b);
+/** Returns the text of a whole file, without its byte order mark. Throws InputError `not-text`, or `not-utf8` with the
+ *  number of the line. */
+export function textOf(file: Uint8Array): string {
+  const encoding = checkedEncodingOf(file);
+  try {
+    return new TextDecoder(encoding, { fatal: true }).decode(file);
+  } catch {
+    if (encoding !== "utf-8") throw invalidText(encoding);
+    throw new InputError("not-utf8", `line ${badLineOf(file).line} ${NOT_UTF8}`);
+  }
 }
 
-/** Converts streamed text to UTF-8 without a byte-order mark. Invalid UTF-8 is passed through, because the caller can report the line
- *  that contains it. */
+/** Finds the first line that isn't UTF-8, in bytes that have one. Returns its number and its range of bytes. */
+export function badLineOf(bytes: Uint8Array, firstLine = 1): { line: number; from: number; to: number } {
+  for (let line = firstLine, from = 0; ; line++) {
+    const to = bytes.indexOf(NEWLINE, from) + 1 || bytes.length;
+    if (to === bytes.length) return { line, from, to };
+    try {
+      fromUtf8(bytes.subarray(from, to));
+    } catch {
+      return { line, from, to };
+    }
+    from = to;
+  }
+}
+
+/** Converts a streamed file to UTF-8 without a byte order mark. Unless an encoding is named, UTF-8 passes through
+ *  unchecked, because the caller decodes each line and can refuse that line alone. Throws InputError `not-text`. */
 export class TextTranscoder {
+  readonly #named: string | null;
+  /** The first bytes, until there are enough to check. */
   #start: Uint8Array | null = EMPTY_BYTES;
   #decoder: TextDecoder | null = null;
 
-  /** Takes the next piece, and returns what is ready. Throws InputError `not-text`. */
+  constructor(named: string | null = null) {
+    this.#named = named;
+  }
+
+  /** Takes the next piece, and returns what is ready. */
   take(piece: Uint8Array): Uint8Array {
     if (this.#start === null) return this.#decode(piece);
     const start = this.#start.length === 0 ? piece : concatBytes([this.#start, piece]);
@@ -70,9 +91,10 @@ export class TextTranscoder {
 
   #begin(start: Uint8Array): Uint8Array {
     this.#start = null;
-    const encoding = encodingOf(start);
-    if (encoding !== "UTF-8") this.#decoder = new TextDecoder(encoding, { fatal: true });
-    return this.#decode(encoding === "UTF-8" ? withoutBom(start) : start);
+    const encoding = checkedEncodingOf(start, this.#named);
+    if (encoding === "utf-8" && this.#named === null) return withoutBom(start);
+    this.#decoder = new TextDecoder(encoding, { fatal: true });
+    return this.#decode(start);
   }
 
   #decode(bytes: Uint8Array, stream = true): Uint8Array {
@@ -80,41 +102,11 @@ export class TextTranscoder {
     try {
       return utf8(this.#decoder.decode(bytes, { stream }));
     } catch {
-      throw notText("damaged UTF-16: save it as UTF-8");
+      throw invalidText(this.#decoder.encoding);
     }
   }
 }
 
 export function withoutBom(text: Uint8Array): Uint8Array {
-  return startsWith(text, UTF8_BOM) ? text.subarray(UTF8_BOM.length) : text;
-}
-
-/** The text of a whole file, without its byte-order mark. Throws InputError `not-text`, or `not-utf8` with the number of the line. */
-export function textOf(file: Uint8Array): string {
-  const transcoder = new TextTranscoder();
-  const text = concatBytes([transcoder.take(file), transcoder.end()]);
-  try {
-    return fromUtf8(text);
-  } catch {
-    throw new InputError("not-utf8", `line ${badLineOf(text)} ${NOT_UTF8}`);
-  }
-}
-
-export const NOT_UTF8 =
-  "is not UTF-8: the file was saved as Latin-1 (Windows-1252) or in another old encoding. Save it as UTF-8";
-
-const NEWLINE = 10;
-
-function badLineOf(text: Uint8Array): number {
-  let line = 1;
-  for (let from = 0; from < text.length; line++) {
-    const end = text.indexOf(NEWLINE, from) + 1 || text.length;
-    try {
-      fromUtf8(text.subarray(from, end));
-    } catch {
-      break;
-    }
-    from = end;
-  }
-  return line;
+  return UTF8_BOM.every((byte, i) => text[i] === byte) ? text.subarray(UTF8_BOM.length) : text;
 }

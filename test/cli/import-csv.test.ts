@@ -69,6 +69,9 @@ describe("CSV as it is saved", () => {
     ["with commas", plainTable],
     ["with semicolons and decimal commas", table([HEAD, ...comma], ";")],
     ["with tabs, in UTF-16", Buffer.from(`\ufeff${table([HEAD, ...ROWS], "\t")}`, "utf16le")],
+    ["in UTF-16 without a mark, which is said", Buffer.from(plainTable, "utf16le"), { encoding: "utf-16le" }],
+    ["with a mark that overrides the option", Buffer.from(`\ufeff${plainTable}`, "utf16le"), { encoding: "latin1" }],
+    ["with a line for Excel, in UTF-16", Buffer.from(`\ufeffsep=;\n${table([HEAD, ...ROWS], ";")}`, "utf16le")],
     ["with a byte-order mark", `\ufeff${plainTable}`],
     ["in Windows-1252, which is said", latin(plainTable), { encoding: "windows-1252" }],
     ["with a title and empty rows", `Prices 2024,,,\n,,,\n\n${plainTable.replace("\n00815", "\n,,,\n\n00815")},,,\n`],
@@ -82,6 +85,21 @@ describe("CSV as it is saved", () => {
     ["with short years, which are said", dated(["31.01.24", "03.02.24", "24.12.23"]), { yearsFrom: 1930 }],
   ])("%s it gives the same records", async (_how, text, options) => {
     expect(await values(text, options)).toEqual(RECORDS);
+  });
+
+  test.each<[string, string | Uint8Array, TableOptions, string]>([
+    ["a ZIP archive", `PK\x03\x04\n\0\0\0\n${plainTable}`, {}, "this is not text"],
+    ["a ZIP archive with an encoding", `PK\x03\x04\x14\0\n${plainTable}`, { encoding: "latin1" }, "this is not text"],
+    ["UTF-16 without a mark", Buffer.from(plainTable, "utf16le"), {}, "without a byte order mark"],
+    ["a file that isn't in the named encoding", latin(plainTable), { encoding: "utf8" }, "not valid UTF-8"],
+    [
+      "a mix of UTF-8 and Latin-1",
+      Buffer.concat([Buffer.from(plainTable), latin("9,Söhne,1.00,2024-01-01\n")]),
+      {},
+      "Line 6 is not UTF-8, though line 3 is",
+    ],
+  ])("%s is refused", async (_what, text, options, says) => {
+    expect(await refusal(text, options)).toContain(says);
   });
 
   test("a row is a map at its key, or one value", async () => {

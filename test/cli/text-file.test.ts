@@ -1,21 +1,34 @@
-import { describe, expect, test } from "vitest";
-import { fileValue, tomlOf } from "../../src/cli/framework/text-file.ts";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { afterAll, describe, expect, test } from "vitest";
+import { fileValue, textIfThere } from "../../src/cli/framework/text-file.ts";
 
 const text = '[node]\nid = "eu"\nzone = "Müller"\n';
 const utf16 = (value: string): Buffer => Buffer.from(`\ufeff${value}`, "utf16le");
 
-describe("a configuration file", () => {
-  test("in UTF-8 is read, with a mark or without", () => {
-    for (const mark of ["", "\ufeff"]) expect(tomlOf("node.toml", Buffer.from(mark + text))).toBe(text);
+describe("a text file", () => {
+  const folder = mkdtempSync(join(tmpdir(), "starling-text-"));
+  afterAll(() => rmSync(folder, { recursive: true }));
+  const read = (bytes: Buffer): string | null => {
+    const path = join(folder, "node.toml");
+    writeFileSync(path, bytes);
+    return textIfThere(path);
+  };
+
+  test("is read as UTF-8, or as its byte order mark says", () => {
+    for (const bytes of [Buffer.from(text), Buffer.from(`\ufeff${text}`), utf16(text), utf16(text).swap16()])
+      expect(read(bytes)).toBe(text);
   });
 
   test.each<[string, Buffer, string]>([
-    ["Latin-1", Buffer.from(text, "latin1"), "node.toml: line 3 is not UTF-8: the file was saved as Latin-1"],
-    ["UTF-16", utf16(text), "node.toml: from line 1 on it is UTF-16LE. Save it as UTF-8"],
-    ["UTF-16 of the other byte order", utf16(text).swap16(), "from line 1 on it is UTF-16BE"],
-    ["gzip", Buffer.of(0x1f, 0x8b, 8, 0), "node.toml: this is not text but gzip"],
-  ])("in %s is refused, with its encoding and line", (_, bytes, says) => {
-    expect(() => tomlOf("node.toml", bytes)).toThrow(says);
+    ["Latin-1", Buffer.from(`${text}# end\n`, "latin1"), "node.toml: line 3 is not UTF-8"],
+    ["Latin-1 in the last line", Buffer.from(text, "latin1"), "node.toml: line 3 is not UTF-8"],
+    ["UTF-16 without a mark", utf16(text).subarray(2), "node.toml: this is not text"],
+    ["truncated UTF-16", utf16(text).subarray(0, 9), "node.toml: this is not valid UTF-16LE"],
+    ["gzip", Buffer.of(0x1f, 0x8b, 8, 0), "node.toml: this is not text"],
+  ])("with %s is refused", (_, bytes, says) => {
+    expect(() => read(bytes)).toThrow(says);
   });
 });
 

@@ -9,7 +9,7 @@ import { type Target, TargetError } from "../../runtime/env/backup-target.ts";
 import { readConfigFile } from "../config/config-file.ts";
 import { outputOf } from "../framework/context.ts";
 import { CliError, EXIT } from "../framework/exit.ts";
-import { readIfThere } from "../node/cluster-file.ts";
+import { textIfThere } from "../framework/text-file.ts";
 
 // The options that name an archive of backups, and the code that opens it.
 
@@ -128,7 +128,7 @@ function clustersText(all: readonly ClusterBackups[]): string {
 
 function textIn(path: string): string | null {
   if (path === "") return null;
-  const text = readIfThere(path);
+  const text = textIfThere(path);
   if (text === null) throw new CliError(EXIT.usage, `there is no file ${path}`);
   return text;
 }

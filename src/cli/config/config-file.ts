@@ -2,7 +2,7 @@ import { existsSync } from "node:fs";
 import { dirname, resolve } from "node:path";
 import type { ConfigFile, Effective } from "../../runtime/config/resolve.ts";
 import { CliError, EXIT } from "../framework/exit.ts";
-import { bytesIfThere, tomlOf } from "../framework/text-file.ts";
+import { textIfThere } from "../framework/text-file.ts";
 import { isInUse } from "../node/cluster-file.ts";
 
 // Reads a node's configuration file. Its relative paths are relative to its folder, so the file means the same in any working directory.
@@ -11,9 +11,9 @@ import { isInUse } from "../node/cluster-file.ts";
 const STREAM = /^\/(?:dev\/(?:stdin$|fd\/)|proc\/)/;
 
 export function readConfigFile(path: string): ConfigFile {
-  const bytes = bytesIfThere(path);
-  if (bytes === null) throw new CliError(EXIT.usage, `there is no configuration file ${path}`);
-  const file = { path, text: tomlOf(path, bytes) };
+  const text = textIfThere(path);
+  if (text === null) throw new CliError(EXIT.usage, `there is no configuration file ${path}`);
+  const file = { path, text };
   return STREAM.test(path) ? file : { ...file, locate: (relative) => resolve(dirname(path), relative) };
 }
 

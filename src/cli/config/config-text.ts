@@ -1,11 +1,11 @@
 import { Command, Option } from "commander";
 import type { ResponseOf } from "../../api/http/response-types.ts";
-import { withoutBom } from "../../kernel/text-encoding.ts";
+import { utf8 } from "../../kernel/bytes.ts";
 import { contextOf, withExamples } from "../framework/context.ts";
 import { CliError, EXIT } from "../framework/exit.ts";
 import type { NodeClient } from "../framework/http-client.ts";
 import { conditionFor, ifReadable, merged, NONE, retryOnMismatch, unreadable } from "../framework/stored-options.ts";
-import { bytesIfThere } from "../framework/text-file.ts";
+import { textIfThere } from "../framework/text-file.ts";
 import { formatBytes } from "../output/format.ts";
 import { type Output, preview } from "../output/output.ts";
 import { writeHeaders } from "../records/write-options.ts";
@@ -107,14 +107,14 @@ function setCommand(): Command {
     )
     .action(async (name: string, file: string, options: SetOptions, self: Command) => {
       const { out, client } = contextOf(self);
-      const body = bytesIfThere(file === "-" ? 0 : file);
-      if (body === null) throw new CliError(EXIT.usage, `there is no file ${file}`);
-      if (new TextDecoder().decode(body).trim() === "")
+      const text = textIfThere(file === "-" ? 0 : file);
+      if (text === null) throw new CliError(EXIT.usage, `there is no file ${file}`);
+      if (text.trim() === "")
         throw new CliError(
           EXIT.usage,
           `${file === "-" ? "standard input" : file} is empty, so ${name} stays as it is. To delete it, run \`starling config text rm ${name}\``,
         );
-      const result = await putText(client, name, body, file.endsWith(".json") ? "json" : "yaml", options);
+      const result = await putText(client, name, utf8(text), file.endsWith(".json") ? "json" : "yaml", options);
       out.result(result, () => out.line(`${name} has version ${result.version}`));
     });
   return withExamples(
@@ -144,8 +144,7 @@ async function putText(
       ...conditionOf(options),
       ...conditionFor(stored?.version ?? null, options.ifVersion, isComplete),
     };
-    const text = format === "json" ? withoutBom(body) : body;
-    const response = await client.request("PUT", pathOf(name), { body: text, headers });
+    const response = await client.request("PUT", pathOf(name), { body, headers });
     return (await response.json()) as ResponseOf<"PUT /v1/config/texts/{id}">;
   }).catch((error: unknown) => {
     throw isUnreadable ? unreadable(error, `text ${name}`, "its options (--format)") : error;

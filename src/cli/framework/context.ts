@@ -1,8 +1,8 @@
 import type { Command } from "commander";
-import { readIfThere } from "../node/cluster-file.ts";
 import { Output } from "../output/output.ts";
 import { CliError, EXIT } from "./exit.ts";
 import { NodeClient } from "./http-client.ts";
+import { textIfThere } from "./text-file.ts";
 
 // What each command is given: a client for its node, and its output.
 
@@ -23,7 +23,7 @@ export function contextOf(command: Command, url?: string): Context {
 
 /** Returns the access token; null if there is none. */
 function tokenOf(file: string | undefined): string | null {
-  const text = file === undefined ? process.env.STARLING_TOKEN : readIfThere(file);
+  const text = file === undefined ? process.env.STARLING_TOKEN : textIfThere(file);
   if (text === null) throw new CliError(EXIT.usage, `there is no file ${file}`);
   const token = text?.trim() || null;
   // The error doesn't quote the file, because it may contain a secret.

@@ -1,8 +1,9 @@
+import { isUtf8 } from "node:buffer";
 import { readFileSync } from "node:fs";
 import { InputError } from "../../kernel/assert.ts";
-import { fromUtf8, utf8 } from "../../kernel/bytes.ts";
+import { utf8 } from "../../kernel/bytes.ts";
 import { isJsonType, isTextType } from "../../kernel/content-types.ts";
-import { encodingOf, textOf, withoutBom } from "../../kernel/text-encoding.ts";
+import { textOf } from "../../kernel/text-encoding.ts";
 import { CliError, EXIT } from "./exit.ts";
 
 // Reads the files that commands are given, and handles their encodings and byte order marks.
@@ -22,10 +23,10 @@ function nameOf(file: string | 0): string {
   return file === 0 ? "standard input" : file;
 }
 
-/** Calls a function, and adds the name of the file to its errors. */
-function withFileName<T>(file: string | 0, read: () => T): T {
+/** Decodes a file, and adds its name to any error. */
+function decoded(file: string | 0, bytes: Uint8Array): string {
   try {
-    return read();
+    return textOf(bytes);
   } catch (error) {
     if (!(error instanceof InputError)) throw error;
     throw new CliError(EXIT.usage, `${nameOf(file)}: ${error.message}`);
@@ -33,18 +34,9 @@ function withFileName<T>(file: string | 0, read: () => T): T {
 }
 
 /** Returns the text of a file in UTF-8 or UTF-16, without its byte order mark; null if there is no such file. */
-export function textIfThere(file: string): string | null {
+export function textIfThere(file: string | 0): string | null {
   const bytes = bytesIfThere(file);
-  return bytes === null ? null : withFileName(file, () => textOf(bytes));
-}
-
-/** Returns the text of a TOML file, which is always UTF-8. */
-export function tomlOf(path: string, bytes: Uint8Array): string {
-  return withFileName(path, () => {
-    const encoding = encodingOf(bytes);
-    if (encoding !== "UTF-8") throw new InputError("not-utf8", `from line 1 on it is ${encoding}. Save it as UTF-8`);
-    return textOf(bytes);
-  });
+  return bytes === null ? null : decoded(file, bytes);
 }
 
 export const TEXT_TYPE = "text/plain; charset=utf-8";
@@ -58,16 +50,6 @@ export function fileValue(
   type: string | null,
 ): { type: string; bytes: Uint8Array } {
   if (type === null) return { type: isUtf8(bytes) ? TEXT_TYPE : BYTES_TYPE, bytes };
-  if (!isJsonType(type) && !isTextType(type)) return { type, bytes };
-  if (isUtf8(bytes)) return { type, bytes: isJsonType(type) ? withoutBom(bytes) : bytes };
-  return { type, bytes: withFileName(file, () => utf8(textOf(bytes))) };
-}
-
-function isUtf8(bytes: Uint8Array): boolean {
-  try {
-    fromUtf8(bytes);
-    return true;
-  } catch {
-    return false; // the bytes have another encoding, or are binary
-  }
+  const isDecoded = isJsonType(type) || (isTextType(type) && !isUtf8(bytes));
+  return { type, bytes: isDecoded ? utf8(decoded(file, bytes)) : bytes };
 }

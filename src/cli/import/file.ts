@@ -2,7 +2,7 @@ import { CliError, EXIT } from "../framework/exit.ts";
 import { terminal } from "../output/prompt.ts";
 import { planOf } from "./csv/plan.ts";
 import { columnsNote, linesOf, notesOn, showPlan } from "./csv/records.ts";
-import { utf8Of } from "./encoding.ts";
+import { knownEncoding, utf8Of } from "./encoding.ts";
 import { Findings } from "./findings.ts";
 import { currentRevisions } from "./formats/couchdb-revisions.ts";
 import { recognise } from "./formats/detect.ts";
@@ -20,11 +20,12 @@ import { formOf, isBlank, openSource, reopened, type Source } from "./source.ts"
 // Imports a file: detects its format, and chooses the reader.
 
 export async function importFile(given: Run, name: string, options: FileOptions): Promise<void> {
+  const encoding = knownEncoding(options.encoding ?? null);
   const source = await openSource(name);
   // A failed export leaves an empty file. But so does an empty partition of DynamoDB, so this is not an error.
   const run = {
     ...given,
-    isBlank: isBlank(source),
+    isBlank: isBlank(source, encoding),
     needsUniqueKeys: options.keyColumn !== undefined && !options.lastWins,
   };
   if (run.isBlank) run.out.note("the file is empty");
@@ -35,7 +36,7 @@ export async function importFile(given: Run, name: string, options: FileOptions)
   if (!run.isBlank) refuseOptions(options, ["collections"], "this file without --format firebase");
   if (recognised?.hasRevisions) return importRevisions(run, source, options);
   const isJson = options.format !== undefined || options.records !== undefined;
-  const isTable = hasTableOptions(options) || (!isJson && formOf(source) === "csv");
+  const isTable = hasTableOptions(options) || (!isJson && formOf(source, encoding) === "csv");
   if (isTable && !run.isBlank) return importTable(run, source, options);
   const findings = new Findings();
   const size = { total: source.bytes, unit: "bytes" } as const;
@@ -58,12 +59,11 @@ function refuseOptions(options: FileOptions, names: readonly (keyof FileOptions)
 
 function blocksOfJson(source: Source, options: FileOptions, findings: Findings): AsyncGenerator<LineBlock> {
   const { encoding = null, records } = options;
-  const text = utf8Of(source.whole, encoding);
   if (records === undefined && options.keyColumn === undefined)
     refuseOptions(options, ["type"], "JSON without --key-column, whose records name their own types");
-  if (records !== undefined || formOf(source) !== "lines")
-    return blocksOfValues(valuesOf(text, options, findings), options, findings);
-  const lines = lineBlocks(encoding === null ? source.whole : text);
+  if (records !== undefined || formOf(source, encoding) !== "lines")
+    return blocksOfValues(valuesOf(utf8Of(source.whole, encoding), options, findings), options, findings);
+  const lines = lineBlocks(source.whole, encoding);
   const isPlain = options.bucket === undefined && options.keyColumn === undefined;
   return isPlain ? lines : blocksOfRecords(recordsFrom(linesIn(lines), options, findings));
 }

@@ -1,6 +1,6 @@
-import { TextTranscoder } from "../../kernel/text-encoding.ts";
+import { EMPTY_BYTES } from "../../kernel/bytes.ts";
 import { CliError, EXIT } from "../framework/exit.ts";
-import { textOfLines } from "./encoding.ts";
+import { textOfLines, utf8Of } from "./encoding.ts";
 
 /** A block of complete lines of NDJSON. `firstLine` is the number of its first line in the source, from 1. */
 export interface LineBlock {
@@ -23,8 +23,10 @@ const BLOCK_BYTES = 64 * 1024;
 export const LINE_BYTES_MAX = 256 * 1024 ** 2;
 
 /** Splits a text into blocks of complete lines, in UTF-8. Throws InputError `not-text`. */
-export async function* lineBlocks(source: AsyncIterable<Uint8Array>): AsyncGenerator<LineBlock> {
-  const text = new TextTranscoder();
+export async function* lineBlocks(
+  source: AsyncIterable<Uint8Array>,
+  encoding: string | null = null,
+): AsyncGenerator<LineBlock> {
   let buffered: Uint8Array[] = [];
   let bufferedBytes = 0;
   let firstLine = 1;
@@ -36,19 +38,17 @@ export async function* lineBlocks(source: AsyncIterable<Uint8Array>): AsyncGener
     bufferedBytes = 0;
     return block;
   };
-  for await (const raw of source) {
-    const piece = text.take(raw);
+  for await (const piece of utf8Of(source, encoding)) {
     const cut = piece.lastIndexOf(10) + 1;
     if (cut > 0) yield take(piece.subarray(0, cut));
     if (cut < piece.length) buffered.push(piece.subarray(cut));
     bufferedBytes += piece.length - cut;
     if (bufferedBytes > LINE_BYTES_MAX) throw new CliError(EXIT.failed, `line ${firstLine} is longer than 256 MiB`);
   }
-  const end = text.end();
-  if (bufferedBytes + end.length > 0) yield take(end);
+  if (bufferedBytes > 0) yield take(EMPTY_BYTES);
 }
 
-function countLines(bytes: Uint8Array): number {
+export function countLines(bytes: Uint8Array): number {
   let lines = 0;
   for (let at = bytes.indexOf(10); at !== -1; at = bytes.indexOf(10, at + 1)) lines++;
   return bytes.length > 0 && bytes[bytes.length - 1] !== 10 ? lines + 1 : lines;

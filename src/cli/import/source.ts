@@ -7,6 +7,7 @@ import { createGunzip } from "node:zlib";
 import { encodingOf } from "../../kernel/text-encoding.ts";
 import { canRemoveOpenFiles } from "../../platform.ts";
 import { CliError, EXIT } from "../framework/exit.ts";
+import { textOfHead } from "./encoding.ts";
 
 // Opens the input of an import as a stream. It detects gzip and the format from the first bytes, and bounds the ratio of decompression.
 
@@ -77,23 +78,16 @@ async function* joined(head: readonly Uint8Array[], rest: AsyncIterator<Uint8Arr
   }
 }
 
-export function textOfHead(head: Uint8Array): string {
-  return new TextDecoder(encodingOf(head)).decode(head);
-}
-
-/** A byte order mark and white space, in UTF-8 or UTF-16. */
-const BLANK = /^(?:\xef\xbb\xbf|\xff\xfe|\xfe\xff)?[ \t\r\n\0]*$/;
-
 /** True if the whole source is empty or white space. */
-export function isBlank({ head }: Source): boolean {
-  return head.length < HEAD_BYTES && BLANK.test(Buffer.from(head).toString("latin1"));
+export function isBlank({ head }: Source, encoding: string | null): boolean {
+  return head.length < HEAD_BYTES && new TextDecoder(encodingOf(head, encoding)).decode(head).trim() === "";
 }
 
 /** Detects the format from the first bytes, and from the file name if those are ambiguous. */
-export function formOf({ name, head }: Source): Form {
+export function formOf({ name, head }: Source, encoding: string | null): Form {
   const extension = extname(name.replace(/\.gz$/i, "")).toLowerCase();
   if ([".csv", ".tsv", ".tab"].includes(extension)) return "csv";
-  const text = textOfHead(head).trimStart();
+  const text = textOfHead(head, encoding).trimStart();
   if (text.startsWith("[")) return "json";
   const end = text.search(/[\r\n]/);
   // A line that ends in one of these characters begins a multi-line record.

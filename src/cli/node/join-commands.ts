@@ -3,10 +3,11 @@ import type { Values } from "../../runtime/config/settings.ts";
 import { effectiveSettings, lineOf, withSettings } from "../config/config-sources.ts";
 import { outputOf, withExamples } from "../framework/context.ts";
 import { CliError, EXIT } from "../framework/exit.ts";
+import { textIfThere } from "../framework/text-file.ts";
 import { type Consent, requireConsent, YES } from "../output/consent.ts";
 import { writeHeaders } from "../records/write-options.ts";
 import { whyBehind } from "./clock-check.ts";
-import { mustBeFresh, readIfThere } from "./cluster-file.ts";
+import { mustBeFresh } from "./cluster-file.ts";
 import { bootstrapCluster, enterCluster } from "./enrollment.ts";
 import { lastRunOfEmptyDir } from "./last-run.ts";
 
@@ -131,7 +132,7 @@ const TOKEN = /^[A-Za-z0-9_-]{4,32}\.[A-Za-z0-9_-]{1,128}(?:\.[A-Za-z0-9_-]{43})
 function tokenOf({ token, tokenFile }: JoinOptions, self: Command): string {
   if (tokenFile !== undefined && self.getOptionValueSource("token") === "cli")
     throw new CliError(EXIT.usage, "--token and --token-file can't be used together: leave one of them out");
-  const text = tokenFile === undefined ? token : readIfThere(tokenFile);
+  const text = tokenFile === undefined ? token : textIfThere(tokenFile);
   if (text === null) throw new CliError(EXIT.usage, `there is no file ${tokenFile}`);
   if (text === undefined)
     throw new CliError(

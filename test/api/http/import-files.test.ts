@@ -13,7 +13,6 @@ describe("import of files as people save them", () => {
   test.each<[string, Uint8Array | string]>([
     ["UTF-8 with a mark", `\ufeff${text}`],
     ["UTF-16 with a mark", utf16(`\ufeff${text}`)],
-    ["UTF-16 without one", utf16(text)],
     ["UTF-16 of the other byte order", utf16(`\ufeff${text}`).swap16()],
     ["lines of spaces, and the line ends of Windows", ` \r\n${text.replaceAll("\n", "\r\n\t \r\n")}  `],
     ["two files with marks that were joined", `\ufeff${text}\ufeff${text}`],
@@ -24,11 +23,12 @@ describe("import of files as people save them", () => {
   });
 
   test.each<[string, Uint8Array | string, string, string]>([
-    ["gzip", gzipSync(text), "not-text", "gzip: unpack it first"],
-    ["a ZIP archive", Uint8Array.of(0x50, 0x4b, 3, 4, 20, 0), "not-text", "a ZIP archive, as .xlsx"],
-    ["UTF-32", Uint8Array.of(0xff, 0xfe, 0, 0, 0x7b, 0, 0, 0), "not-text", "UTF-32"],
-    ["other bytes", Uint8Array.from({ length: 256 }, (_, i) => i), "not-text", "some binary format"],
-    ["half of a UTF-16 file", utf16(`\ufeff${text}`).subarray(0, 41), "not-text", "damaged UTF-16"],
+    ["gzip", gzipSync(text), "not-text", "Unpack an archive"],
+    ["a ZIP archive", `PK\x03\x04\n\0\0\0\n${text}`, "not-text", "Unpack an archive"],
+    ["UTF-16 without a mark", utf16(text), "not-text", "without a byte order mark"],
+    ["UTF-32", Uint8Array.of(0xff, 0xfe, 0, 0, 0x7b, 0, 0, 0), "not-text", "NUL bytes"],
+    ["other bytes", Uint8Array.from({ length: 256 }, (_, i) => i), "not-text", "NUL bytes"],
+    ["half of a UTF-16 file", utf16(`\ufeff${text}`).subarray(0, 41), "not-text", "not valid UTF-16LE"],
     ["one JSON array", `[\n${text.replace("\n", ",\n")}]`, "not-lines", "use `starling import`"],
     [
       "a record over several lines",
@@ -36,7 +36,7 @@ describe("import of files as people save them", () => {
       "not-lines",
       "use `starling import`",
     ],
-  ])("%s is refused once, by name", async (_, body, slug, says) => {
+  ])("%s is refused with one error", async (_, body, slug, says) => {
     const node = makeNode();
     const response = await send(node, body);
     expect(((await response.clone().json()) as Json).detail).toContain(says);
@@ -49,6 +49,11 @@ describe("import of files as people save them", () => {
       1,
       [{ line: 1, slug: "not-utf8", detail: expect.stringContaining("Latin-1 (Windows-1252)") }],
     ]);
+  });
+
+  test("a later line with a NUL is refused alone", async () => {
+    const { written, errors } = await importText(makeNode(), `${text.repeat(10)}\0\n${text}`);
+    expect([written, errors.map(({ line }: Json) => line)]).toEqual([22, [21]]);
   });
 
   test("half a surrogate pair, for which UTF-8 has no bytes, is refused and not replaced", async () => {

@@ -203,11 +203,11 @@ describe("import and export", () => {
     ];
     writeFileSync(file, `\ufeff${lines.map((line) => JSON.stringify(line)).join("\r\n")}`, "utf16le");
     expect(printed("import", file)).toMatch(/^1 records written .*\n1 were empty: a set or map without content/);
-    writeFileSync(file, gzipSync("PK\x03\x04"));
+    writeFileSync(file, gzipSync("PK\x03\x04\x14\x00"));
     expect(starling(["import", file])).toEqual({
       code: 2,
       stdout: "",
-      stderr: "starling: this is not text but a ZIP archive, as .xlsx and .docx are: unpack it, or save it as text\n",
+      stderr: expect.stringMatching(/^starling: this is not text, because it contains NUL bytes\. Unpack [^\n]*\n$/),
     });
   });
 

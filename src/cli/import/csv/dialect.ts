@@ -1,4 +1,5 @@
 import { CliError, EXIT } from "../../framework/exit.ts";
+import { textOfHead } from "../encoding.ts";
 import type { Choice } from "../prompts.ts";
 import { isCode, READINGS, read } from "./cell-parsers.ts";
 import { DELIMITERS, delimiterName, type TableOptions, type TableQuestion, YEARS_FROM } from "./options.ts";
@@ -20,7 +21,7 @@ export async function firstRows(open: Reopened, encoding: string | null, delimit
 
 /** Returns the separator with which most rows have the same number of cells. If two are equally good, it returns a question. */
 export async function delimiterOf(open: Reopened, encoding: string | null): Promise<string | TableQuestion> {
-  const declared = await declaredDelimiter(open);
+  const declared = await declaredDelimiter(open, encoding);
   if (declared !== null) return declared;
   const fits = await Promise.all(
     Object.values(DELIMITERS).map(async (delimiter) => {
@@ -50,11 +51,8 @@ export async function delimiterOf(open: Reopened, encoding: string | null): Prom
 }
 
 /** Returns the separator from a first line like `sep=;`, which is meant for Excel. */
-async function declaredDelimiter(open: Reopened): Promise<string | null> {
-  for await (const piece of open()) {
-    const start = Buffer.from(piece.subarray(0, 64)).toString().replaceAll("\0", "");
-    return /^[^a-z]{0,3}sep=([^\r\n])[\r\n]/i.exec(start)?.[1] ?? null;
-  }
+async function declaredDelimiter(open: Reopened, encoding: string | null): Promise<string | null> {
+  for await (const piece of open()) return /^sep=([^\r\n])[\r\n]/i.exec(textOfHead(piece, encoding))?.[1] ?? null;
   return null;
 }
 

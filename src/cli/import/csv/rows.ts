@@ -1,10 +1,11 @@
-import { isUtf8 } from "node:buffer";
+import { isAscii, isUtf8 } from "node:buffer";
 import { pipeline, Readable } from "node:stream";
 import { CsvError, type Options, parse } from "csv-parse";
 import { parse as parseText } from "csv-parse/sync";
+import { badLineOf } from "../../../kernel/text-encoding.ts";
 import { CliError, EXIT } from "../../framework/exit.ts";
 import { utf8Of } from "../encoding.ts";
-import { lineBlocks } from "../lines.ts";
+import { countLines, lineBlocks } from "../lines.ts";
 
 // Splits a CSV file into rows of cells.
 
@@ -124,20 +125,16 @@ export interface NotUtf8 {
 export async function findNotUtf8(open: Reopened): Promise<NotUtf8 | null> {
   let otherLine: number | null = null;
   for await (const { bytes, firstLine } of lineBlocks(open())) {
-    if (isUtf8(bytes) && (otherLine !== null || isAscii(bytes))) continue;
-    let line = firstLine;
-    for (let from = 0; from < bytes.length; line++) {
-      const end = bytes.indexOf(10, from) + 1 || bytes.length;
-      const lineBytes = bytes.subarray(from, end);
-      if (!isUtf8(lineBytes))
-        return { line, text: new TextDecoder("windows-1252").decode(lineBytes).trim(), otherLine };
-      if (!isAscii(lineBytes)) otherLine ??= line;
-      from = end;
+    const bad = isUtf8(bytes) ? null : badLineOf(bytes, firstLine);
+    const valid = bytes.subarray(0, bad?.from);
+    if (otherLine === null && !isAscii(valid)) {
+      const letter = valid.findIndex((byte) => byte >= 0x80);
+      otherLine = firstLine + countLines(valid.subarray(0, letter + 1)) - 1;
+    }
+    if (bad) {
+      const text = new TextDecoder("windows-1252").decode(bytes.subarray(bad.from, bad.to)).trim();
+      return { line: bad.line, text, otherLine };
     }
   }
   return null;
-}
-
-function isAscii(bytes: Uint8Array): boolean {
-  return bytes.every((byte) => byte < 0x80);
 }

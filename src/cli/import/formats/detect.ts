@@ -1,5 +1,5 @@
 import { CliError, EXIT } from "../../framework/exit.ts";
-import { textOfHead } from "../source.ts";
+import { textOfHead } from "../encoding.ts";
 import { CONSUL } from "./consul.ts";
 import { COUCHDB } from "./couchdb.ts";
 import { DYNAMODB } from "./dynamodb.ts";
@@ -33,9 +33,9 @@ export interface Recognised {
 
 /** Detects from the first bytes of a file which database wrote it. */
 export function recognise(start: Uint8Array, options: FormatOptions & { readonly format?: string }): Recognised {
-  const { format: given, keyColumn, records } = options;
+  const { format: given, keyColumn, records, encoding = null } = options;
   if (isRdb(start)) return { format: REDIS_RDB, head: [], note: `the file is ${REDIS_RDB.title}` };
-  const text = textOfHead(start);
+  const text = textOfHead(start, encoding);
   const head = outlinesOf(text);
   if (given !== undefined) return { format: FORMATS[given] ?? null, head };
   if (records !== undefined) return { format: null, head, hasRevisions: COUCHDB.matches(head) };

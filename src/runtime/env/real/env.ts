@@ -5,6 +5,7 @@ import { assert } from "../../../kernel/assert.ts";
 import type { MemorySizes } from "../../../kernel/memory-sizes.ts";
 import type { Rng } from "../../../kernel/rng.ts";
 import { seededRng } from "../../../kernel/rng.ts";
+import { textOf } from "../../../kernel/text-encoding.ts";
 import type { CertificateFiles, Clock, Disk, Env, Log, StreamUse, Timer, Timers } from "../env.ts";
 import { makeAead } from "./aead.ts";
 import { realArchives } from "./backup-targets/targets.ts";
@@ -157,7 +158,7 @@ const realDisk = (sizes: MemorySizes): Disk => ({
     try {
       const { buffer, bytesRead } = await file.read(Buffer.alloc(bytesMax + 1), 0, bytesMax + 1, 0);
       if (bytesRead > bytesMax) throw new Error(`${path} has more than ${bytesMax} bytes`);
-      return buffer.toString("utf8", 0, bytesRead);
+      return textOf(buffer.subarray(0, bytesRead));
     } finally {
       await file.close();
     }

@@ -3,7 +3,7 @@ import { constants } from "node:fs";
 import { type FileHandle, open } from "node:fs/promises";
 import { promisify } from "node:util";
 import { parseAesKey } from "../../../kernel/aead.ts";
-import { encodingOf, withoutBom } from "../../../kernel/text-encoding.ts";
+import { checkedEncodingOf, withoutBom } from "../../../kernel/text-encoding.ts";
 import { HIDDEN_CHILD } from "../../../platform.ts";
 import type { WrappingKeys } from "../env.ts";
 
@@ -78,7 +78,7 @@ async function keysOf(file: FileHandle, bucket: string): Promise<{ readonly text
   const { buffer, bytesRead } = await file.read(Buffer.alloc(FILE_BYTES_MAX + 1), 0, FILE_BYTES_MAX + 1, 0);
   if (bytesRead > FILE_BYTES_MAX) throw new Error(`the file of keys has more than ${FILE_BYTES_MAX} bytes`);
   const bytes = buffer.subarray(0, bytesRead);
-  if (encodingOf(bytes) !== "UTF-8") throw new Error(`the file of keys is ${encodingOf(bytes)}: save it as UTF-8`);
+  if (checkedEncodingOf(bytes) !== "utf-8") throw new Error("the file of keys is UTF-16: save it as UTF-8");
   // latin1 has one character per byte, so offsets in the text are offsets in the file. The byte order mark becomes empty lines.
   const lines = bytes
     .fill(NEWLINE, 0, bytesRead - withoutBom(bytes).length)
