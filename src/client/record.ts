@@ -1,4 +1,5 @@
 import { type BucketName, type Codec, decoded, encoded } from "./codec.ts";
+import { fromBase64 } from "./headers.ts";
 import { checkValue, refused, toJson } from "./json.ts";
 import { merged } from "./merge.ts";
 import { download, FILE_HOST, withUploads } from "./online-files.ts";
@@ -25,7 +26,7 @@ function bodyOf(value: unknown): { readonly body: string | ArrayBuffer; readonly
   if (typeof $b64 !== "string" || Object.keys(more).length > 0)
     return { body: toJson(value), type: "application/json" };
   try {
-    return { body: Uint8Array.from(atob($b64), (char) => char.charCodeAt(0)).buffer, type: contentType };
+    return { body: fromBase64($b64).buffer, type: contentType };
   } catch {
     throw refused("$b64 is no base64", "bad-base64");
   }

@@ -1,3 +1,5 @@
+import { fromBase64 } from "./headers.ts";
+
 // Reads and compares the claims of JWTs. The client verifies nothing: nodes do that.
 
 /** Claims that differ between two tokens with the same rights. */
@@ -11,8 +13,8 @@ export interface Claims {
 /** Returns undefined for a token that is not a JWT. */
 export function claimsOf(token = ""): Claims | undefined {
   try {
-    const bytes = atob((token.split(".")[1] as string).replaceAll("-", "+").replaceAll("_", "/"));
-    return JSON.parse(new TextDecoder().decode(Uint8Array.from(bytes, (char) => char.charCodeAt(0))));
+    const bytes = fromBase64((token.split(".")[1] as string).replaceAll("-", "+").replaceAll("_", "/"));
+    return JSON.parse(new TextDecoder().decode(bytes));
   } catch {
     return undefined;
   }

@@ -1,4 +1,5 @@
 import { useEffect, useRef, useState } from "preact/hooks";
+import { base64, utf8Header } from "../../client/headers.ts";
 import { type Json, parseJson } from "./json.ts";
 import type { ResponseAt, ResponseOf } from "./response-types.ts";
 
@@ -69,11 +70,9 @@ export async function send<M extends string, P extends string, const D>(
   reason = "",
   ifVersion?: number,
 ): Promise<ResponseAt<M, P, D>> {
-  // Headers carry bytes: UTF-8, as the API reads it.
-  const bytes = [...new TextEncoder().encode(reason)].map((byte) => String.fromCharCode(byte));
   const headers = {
     "content-type": "application/json",
-    ...(reason && { "starling-reason": bytes.join("") }),
+    ...(reason && { "starling-reason": utf8Header(reason) }),
     ...(ifVersion !== undefined && { "if-match": `"${ifVersion}"` }),
   };
   const signal = AbortSignal.timeout(SEND_TIMEOUT_MS);
@@ -167,9 +166,7 @@ export function keyPath<Family extends string>(
   const segments = key.split("/");
   const isPlain = key !== "" && segments.every((segment) => !["", ".", ".."].includes(segment));
   if (isPlain) return `${base}/${segments.map(encodeURIComponent).join("/")}`;
-  const bytes = new TextEncoder().encode(key);
-  const binary = [...bytes].map((byte) => String.fromCharCode(byte)).join("");
-  const text = btoa(binary).replaceAll("+", "-").replaceAll("/", "_").replaceAll("=", "");
+  const text = base64(key).replaceAll("+", "-").replaceAll("/", "_").replaceAll("=", "");
   // This path has no last segment, but it leads to the same route.
   return `${base}?key64=${text}` as `${Family}/${string}/${string}`;
 }

@@ -1,3 +1,4 @@
+import { base64 } from "../../client/headers.ts";
 import { assemble, compare, type Line } from "./compare.ts";
 import { isSame, type Json, parseJson } from "./json.ts";
 import type { PlaceView, SiblingView } from "./response-types.ts";
@@ -114,9 +115,7 @@ export function resolution(wanted: readonly (readonly [Sides, ChosenValue])[], r
 function contentOf(choice: ChosenValue): unknown {
   const value = valueOfChoice(choice);
   if (choice.kind === "side" || isJsonType(choice.contentType) || typeof value !== "string") return value;
-  const bytes = new TextEncoder().encode(value);
-  const binary = [...bytes].map((byte) => String.fromCharCode(byte)).join("");
-  return { $b64: btoa(binary), contentType: choice.contentType };
+  return { $b64: base64(value), contentType: choice.contentType };
 }
 
 /** Quotes a text for a shell. */

@@ -1,4 +1,5 @@
 import { InputError } from "../../kernel/assert.ts";
+import { toBinaryString } from "../../kernel/binary-string.ts";
 import { fromUtf8, utf8Length } from "../../kernel/bytes.ts";
 import { type Certificate, partsInOrder } from "./certificate.ts";
 import { type Hashing, keyIdOf, readKey } from "./keys.ts";
@@ -44,7 +45,7 @@ export function nameIn({ body }: Packet): string {
   try {
     return fromUtf8(body);
   } catch {
-    return Array.from(body, (byte) => String.fromCharCode(byte)).join("");
+    return toBinaryString(body);
   }
 }
 

@@ -1,4 +1,6 @@
 import { type Command, Option } from "commander";
+import { toBinaryString } from "../../kernel/binary-string.ts";
+import { utf8 } from "../../kernel/bytes.ts";
 import type { Context } from "../framework/context.ts";
 
 // The options that all writing commands share, and their form in a request.
@@ -40,7 +42,7 @@ export function writeHeaders({ context, reason, session }: WriteOptions): Record
   return {
     ...(context === undefined ? {} : { "starling-context": context }),
     // Headers carry bytes: UTF-8, as the API reads it.
-    ...(reason === undefined ? {} : { "starling-reason": Buffer.from(reason).toString("latin1") }),
+    ...(reason === undefined ? {} : { "starling-reason": toBinaryString(utf8(reason)) }),
     ...(session === undefined ? {} : { "starling-session": session }),
   };
 }

@@ -1,5 +1,6 @@
 import { boundFrom, type Context, checkReason, TIMEOUT_MS_MAX } from "../../../db/api.ts";
 import { InputError } from "../../../kernel/assert.ts";
+import { fromBinaryString } from "../../../kernel/binary-string.ts";
 import { fromUtf8 } from "../../../kernel/bytes.ts";
 import { isPreferred, type Preference, retryAgeMsIn } from "../../../kernel/prefer-header.ts";
 import { type HttpRequest, integerOf, type Query } from "../../listener/request.ts";
@@ -57,7 +58,7 @@ export function reasonOf(header: string | null): string | undefined {
   if (header === null) return undefined;
   let reason = header;
   try {
-    reason = fromUtf8(Uint8Array.from(header, (char) => char.charCodeAt(0)));
+    reason = fromUtf8(fromBinaryString(header));
   } catch {
     throw new InputError("bad-reason", "Starling-Reason must be UTF-8");
   }

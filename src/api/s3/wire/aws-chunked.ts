@@ -1,7 +1,7 @@
+import { fromBinaryString, toBinaryString } from "../../../kernel/binary-string.ts";
 import { concatBytes, EMPTY_BYTES } from "../../../kernel/bytes.ts";
 import { bodyIncomplete } from "../../listener/body.ts";
 import { s3Error } from "./errors.ts";
-import { bytesOfHeader } from "./request.ts";
 import type { ChunkVerifier } from "./sigv4.ts";
 
 const LINE_BYTES_MAX = 1_024;
@@ -40,7 +40,7 @@ export async function* unframed(
   }
   if (!check || trailers.size === 0) return;
   const lines = [...trailers].flatMap(([name, value]) => (name === TRAILER_SIGNATURE ? [] : [`${name}:${value}\n`]));
-  check("TRAILER", bytesOfHeader(lines.join("")), trailers.get(TRAILER_SIGNATURE) ?? "");
+  check("TRAILER", fromBinaryString(lines.join("")), trailers.get(TRAILER_SIGNATURE) ?? "");
 }
 
 function badFraming(): Error {
@@ -77,7 +77,7 @@ class Input {
     while (!text.endsWith("\n") && (await this.#fill())) {
       const length = this.#buffered.indexOf(LINE_FEED) + 1 || this.#buffered.length;
       if (text.length + length > LINE_BYTES_MAX) throw badFraming();
-      text += String.fromCharCode(...this.#consume(length));
+      text += toBinaryString(this.#consume(length));
     }
     return text === "" ? null : text.trimEnd();
   }

@@ -1,3 +1,4 @@
+import { toBinaryString } from "../../../kernel/binary-string.ts";
 import { utf8 } from "../../../kernel/bytes.ts";
 import { type HttpRequest, percentDecode } from "../../listener/request.ts";
 import { s3Error } from "./errors.ts";
@@ -74,13 +75,7 @@ export function withHoisted(request: S3Request): S3Request {
 export function asHeader(text: string): string {
   if (/[^\t -~\u0080-\u{10FFFF}]/u.test(text))
     throw s3Error("InvalidArgument", "a header must not contain control characters");
-  return Array.from(utf8(text), (byte) => String.fromCharCode(byte)).join("");
-}
-
-export function bytesOfHeader(text: string): Uint8Array {
-  const bytes = new Uint8Array(text.length);
-  for (let at = 0; at < text.length; at++) bytes[at] = text.charCodeAt(at);
-  return bytes;
+  return toBinaryString(utf8(text));
 }
 
 /** Percent-encodes all but letters, digits and `-._~`, as signatures demand. */

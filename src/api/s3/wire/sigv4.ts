@@ -1,9 +1,10 @@
+import { fromBinaryString, toBinaryString } from "../../../kernel/binary-string.ts";
 import { concatBytes, EMPTY_BYTES, toBase64, toHex, utf8 } from "../../../kernel/bytes.ts";
 import { equalMacs } from "../../../kernel/mac.ts";
 import { type Cryptography, hashOf, hmac } from "../../../runtime/env/cryptography.ts";
 import { compareUtf8 } from "../../../storage/key-order.ts";
 import { s3Error } from "./errors.ts";
-import { bytesOfHeader, pathEncode, type S3Request, uriEncode } from "./request.ts";
+import { pathEncode, type S3Request, uriEncode } from "./request.ts";
 
 // Verifies AWS signatures of versions 4 and 2: in headers, presigned URLs, forms and chunked bodies.
 
@@ -139,7 +140,7 @@ function version4(
     const sign = signerOf(hashing, secret, scope);
     const head = [new Date(signedMs).toISOString().replace(/[-:]|\.\d+/g, ""), scope.join("/")];
     const signatureFor = (path: string): string =>
-      sign([ALGORITHM, ...head, sha(bytesOfHeader([call.method, path, ...rest].join("\n")))].join("\n"));
+      sign([ALGORITHM, ...head, sha(fromBinaryString([call.method, path, ...rest].join("\n")))].join("\n"));
     // Clients sign the path as they send it. A proxy may have encoded it in another way since.
     const expected = signatureFor(call.path);
     if (!equalMacs(utf8(expected), utf8(signature)))
@@ -175,7 +176,7 @@ function version2(hashing: Hashing, request: S3Request, header: string | null): 
       throw s3Error("AccessDenied", "a signature of version 2 doesn't cover this call: sign with version 4");
     const amzEntries = (all: Iterable<readonly [string, string]>): (readonly [string, string])[] =>
       [...all].filter(([name]) => /^x-amz-/i.test(name)).map(([name, value]) => [name.toLowerCase(), value]);
-    const inUrl = amzEntries(pairs).map(([name, value]) => [name, String.fromCharCode(...utf8(value))] as const);
+    const inUrl = amzEntries(pairs).map(([name, value]) => [name, toBinaryString(utf8(value))] as const);
     const amazon = [...new Map([...amzEntries(headers), ...inUrl])].sort(byName).map((pair) => pair.join(":"));
     const lines = [
       call.method,
@@ -190,7 +191,7 @@ function version2(hashing: Hashing, request: S3Request, header: string | null): 
     const path = request.key === "" && request.bucket !== "" ? `/${request.bucket}/` : fullPath;
     const resource = utf8(search === "" ? path : `${path}?${search}`);
     mustMatch(
-      signVersion2(hashing, secret, concatBytes([bytesOfHeader(`${lines.join("\n")}\n`), resource])),
+      signVersion2(hashing, secret, concatBytes([fromBinaryString(`${lines.join("\n")}\n`), resource])),
       signature,
     );
     return null;
