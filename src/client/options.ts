@@ -13,7 +13,7 @@ export function checkNames(options: object | undefined, names: string): void {
 }
 
 /** Throws if an option's name is a misspelling of one of `names`, or another database's name for a consistency level. Other names pass,
- *  because programs written for earlier releases may pass objects with unrelated properties. */
+ *  because programs written for 0.2.0 may pass objects with unrelated properties. */
 export function checkSpelling(options: object | undefined, names: string): void {
   checkEach(options, (name) => /^(?:consistency|level|\w+Concern)$/.test(name));
   checkEach(options, (name) =>

@@ -349,7 +349,7 @@ export class Transport {
     const { status, headers } = response;
     const isFromNode = headers.has("starling-node");
     if (isFromNode) this.#updateSession(headers.get("starling-session"), sent);
-    // Every version has these routes, so the URL is wrong. This 404 would otherwise look like an absent key.
+    // Every node has these routes, so the URL is wrong. This 404 would otherwise look like an absent key.
     if (
       status === 404 &&
       request.path.startsWith("/v1/kv/") &&

@@ -89,23 +89,14 @@ describe("a node that is waited for", () => {
       expect(many.check(look({ lag: lag(5_000 + second) }), 1_000 * second)).not.toBeNull();
   });
 
-  test("is complete without a report, if its version never sends one", () => {
+  test.each([
+    ["sends no report", look({ condition: null })],
+    ["has sent no report since its link came up", look({}, at(11))],
+    ["has lost its link between the two queries", { ...look({}), linkedSince: new Map<string, string>() }],
+  ])("never becomes complete while it %s", (_, observation) => {
     const silent = new ReadinessCheck("us");
-    for (let second = 0; second < 12; second++)
-      expect(silent.check(look({ condition: null, lag: lag(second % 3) }), 1_000 * second)).toMatch(/not reported/);
-    expect(silent.check(look({ condition: null }), 12_000)).toBeNull();
-    const behind = new ReadinessCheck("us");
     for (let second = 0; second < 60; second++)
-      expect(behind.check(look({ condition: null, lag: lag(9) }), 1_000 * second)).not.toBeNull();
-  });
-
-  test("is watched for longer if the asked node is of a version that doesn't say since when it is linked", () => {
-    const watched = new ReadinessCheck("us");
-    const old = { ...look({}), linkedSince: new Map() };
-    expect(watched.check(old, 0)).toMatch(/watched/);
-    expect(watched.check({ ...old, nodes: [self, nodeView("us", { state: "suspect" })] }, 5_000)).toMatch(/suspect/);
-    expect(watched.check(old, 5_500)).toMatch(/watched/);
-    expect(watched.check(old, 11_500)).toBeNull();
+      expect(silent.check(observation, 1_000 * second)).toMatch(/not reported/);
   });
 });
 

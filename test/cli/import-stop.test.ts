@@ -15,13 +15,11 @@ const receipts = new Set<string>();
 let requests = 0;
 /** Says for each request with lines whether its answer is an error, although its lines are written. */
 let fails: () => boolean;
-let takesNames: boolean;
 
 const server = createServer(async (incoming, outgoing) => {
   const name = incoming.headers["idempotency-key"];
   const firstLine = Number(new URL(incoming.url ?? "", "http://node").searchParams.get("firstLine"));
   const lines = (await text(incoming)).split("\n").slice(0, -1);
-  if (name !== undefined && !takesNames) return void outgoing.writeHead(409).end("{}");
   for (const [i, line] of lines.entries()) {
     const receipt = `${name} ${firstLine + i} ${line}`;
     const { key } = JSON.parse(line);
@@ -42,7 +40,7 @@ beforeAll(async () => {
 beforeEach(() => {
   counts.clear();
   receipts.clear();
-  [requests, fails, takesNames] = [0, () => false, true];
+  [requests, fails] = [0, () => false];
 });
 afterAll(() => {
   server.closeAllConnections();
@@ -81,12 +79,6 @@ test("an interrupt ends an import whose source gives nothing more", async () => 
   expect(stopMessage(stop, ["import", "my file", "--skip", "3", "--streams", "2"], false, "line").join("\n")).toMatch(
     new RegExp(`interrupted\n.*\n {2}starling import 'my file' --streams 2 --skip ${stop.reached.records}$`),
   );
-});
-
-test("counters are still imported where requests can't have names", async () => {
-  takesNames = false;
-  const summary = await importBlocks(client, blocksOfLines(linesOf("counter")), { streams: 2, nameForCounters: "own" });
-  expect(summary.written).toBe(COUNT);
 });
 
 test("more records can't be skipped than there are", () =>

@@ -114,17 +114,6 @@ describe("a hold", () => {
     }
     expect(told).toEqual([await theatre.at("cart/ann").get()]);
   });
-
-  test("that a cluster is too old for leaves the names of other writes alone", async () => {
-    const old = { type: "level-not-final", detail: "holds take feature level 3" };
-    const { asked, starling, shop } = recording(({ path }) =>
-      path.startsWith("/v1/holds") ? Response.json(old, { status: 409 }) : new Response(null, { status: 204 }),
-    );
-    const hold = starling.bucket<Theatre>("theatre").at("cart/ann").keep();
-    await expect(hold).rejects.toMatchObject({ slug: "level-not-final" });
-    await shop.at("notice").set("open");
-    expect(asked.at(-1)?.name).toEqual(expect.any(String));
-  });
 });
 
 test("types know what may be done with a hold, and programs that name their own fields go on compiling", () => {

@@ -94,7 +94,7 @@ test("all that a page follows comes over one socket, in pieces, and ends with wh
   expect(FakeSocket.made).toHaveLength(1);
 });
 
-test("a node that answers and takes no sockets is asked by fetch, as one of an earlier version", async () => {
+test("a node that answers and takes no sockets is asked by fetch, as one behind a proxy", async () => {
   FakeSocket.takes = false;
   vi.stubGlobal("fetch", async (url: string) => {
     fetched.push(url);

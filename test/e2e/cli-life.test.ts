@@ -167,21 +167,6 @@ describe("join", () => {
     await forget("ap");
   });
 
-  test("takes the answer of an older node, which tells no label", async () => {
-    const cluster = { id: "old", name: "old", salt: "000102030405060708090a0b0c0d0e0f" };
-    const server = createServer((_request, response) => {
-      response.writeHead(201, { "content-type": "application/json" });
-      response.end(JSON.stringify({ cluster, partitionBits: 6, leafBits: 4, version: 3, seeds: [] }));
-    }).listen(0, "127.0.0.1");
-    await new Promise((resolve) => server.once("listening", resolve));
-    const at = `127.0.0.1:${(server.address() as AddressInfo).port}`;
-    const dataDir = freshFolder();
-    const joined = await starling("join", at, "--token", "abcd.efgh", ...(await flagsOf("us", dataDir)));
-    server.close();
-    expect(joined).toMatchObject({ code: 0, stdout: expect.stringContaining("us may join old") });
-    expect(kept(dataDir)).toEqual({ ...cluster, role: "member", seeds: [] });
-  });
-
   test("refused, keeps nothing and says why", async () => {
     const token = await newToken();
     const dataDir = freshFolder();

@@ -54,8 +54,7 @@ export function backupNowCommand(): Command {
 /** Starts a backup on the node, and waits until it has finished. @param to defaults to `backup.to` */
 export async function backUp(context: Context, to?: string, full = false): Promise<BackupRunResponse> {
   await waitForRunningBackup(context);
-  // Nodes of earlier releases refuse the field `full`, so it is sent only if it is true.
-  const body = { ...(to !== undefined && { to }), ...(full && { full }) };
+  const body = { ...(to !== undefined && { to }), full };
   return untilDone(context, await context.client.json("POST", "/v1/backup", body));
 }
 

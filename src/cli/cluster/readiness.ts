@@ -5,7 +5,7 @@ import { formatCount } from "../output/format.ts";
 /** What one node knows about the others at a moment. */
 export interface ClusterObservation {
   readonly nodes: readonly NodeView[];
-  /** Since when the queried node's link to each other node has been up or down. Older versions don't report this. */
+  /** Since when the queried node's link to each other node has been up or down. */
   readonly linkedSince: ReadonlyMap<string, string | undefined>;
 }
 
@@ -13,17 +13,12 @@ export interface ClusterObservation {
  *  the node has caught up. */
 const BUSY_MS = 2_000;
 const IN_FLIGHT_MAX = 1_000;
-/** Each node reports its condition to the others at least once in this time. */
-const REPORT_INTERVAL_MS = 6_000;
-/** A node that sends no report for this long runs a version that can't report. */
-const SILENT_MS = 2 * REPORT_INTERVAL_MS;
 
 interface Finding {
   /** Null: nothing is missing. */
   readonly missing: string | null;
-  /** The entries in flight. Present if the node counts as caught up once this finding has lasted for `holdMs`. */
+  /** The entries in flight. Present if the node counts as caught up once this finding has lasted for `BUSY_MS`. */
   readonly inFlight?: number;
-  readonly holdMs?: number;
 }
 
 /** Determines from repeated observations whether a node is alive, linked and caught up. */
@@ -38,13 +33,13 @@ export class ReadinessCheck {
 
   /** @returns what is missing, in a few words; null if nothing is */
   check(observation: ClusterObservation, nowMs: number): string | null {
-    const { missing, inFlight, holdMs = 0 } = findingOf(this.#node, observation);
+    const { missing, inFlight } = findingOf(this.#node, observation);
     if (inFlight === undefined) this.#held = null;
     else {
       this.#held ??= { sinceMs: nowMs, counts: new Set() };
       this.#held.counts.add(inFlight);
-      const isStuck = inFlight > 0 && this.#held.counts.size === 1;
-      if (!isStuck && nowMs - this.#held.sinceMs >= holdMs) return null;
+      const isStuck = this.#held.counts.size === 1;
+      if (!isStuck && nowMs - this.#held.sinceMs >= BUSY_MS) return null;
     }
     return missing;
   }
@@ -71,27 +66,16 @@ function findingOf(node: string, { nodes, linkedSince }: ClusterObservation): Fi
   if (lag?.link !== "up") return { missing: `the link to it is ${lag?.link ?? "not there yet"}` };
   const since = linkedSince.get(node);
   // A report from before the link came up may be from the node's previous process.
-  const isStale = condition && since !== undefined && Date.parse(condition.asOf) < Date.parse(since);
-  const finding = findingFromCounts(Math.max(lag.to ?? 0, isStale ? 0 : reportedBehind), lag.from ?? 0);
-  if (condition === null || isStale) {
-    // Older versions never report it.
-    const onTheirWay = finding.missing === null ? 0 : finding.inFlight;
-    const missing = "it has not reported its condition yet";
-    return { missing, ...(onTheirWay !== undefined && { inFlight: onTheirWay, holdMs: SILENT_MS }) };
-  }
-  if (condition?.ready === false)
+  if (!condition || since === undefined || Date.parse(condition.asOf) < Date.parse(since))
+    return { missing: "it has not reported its condition yet" };
+  if (!condition.ready)
     return { missing: [`it is not ready${behindText}`, ...condition.checks.map(({ detail }) => detail)].join("; ") };
   // The next node must not stop before this one serves its shards again.
-  const shards = condition?.checks.find(({ name }) => name === "shards");
+  const shards = condition.checks.find(({ name }) => name === "shards");
   if (shards) return { missing: `its shards are not healthy: ${shards.detail}` };
-  const objects = condition?.checks.find(({ name }) => name === "objects");
+  const objects = condition.checks.find(({ name }) => name === "objects");
   if (objects) return { missing: `its files are incomplete: ${objects.detail}` };
-  if (finding.missing !== null || since !== undefined) return finding;
-  return {
-    missing: "it seems complete, and is being watched for a few more seconds",
-    inFlight: 0,
-    holdMs: REPORT_INTERVAL_MS,
-  };
+  return findingFromCounts(Math.max(lag.to ?? 0, reportedBehind), lag.from ?? 0);
 }
 
 type FollowerView = NonNullable<ResponseOf<"GET /cluster/status">["followers"]>[number];
@@ -130,5 +114,5 @@ function findingFromCounts(toReceive: number, toSend: number): Finding {
   const entries = toReceive + toSend;
   if (entries === 0) return { missing: null };
   const missing = `it still has ${formatCount(toReceive)} entries to receive, and ${formatCount(toSend)} to send`;
-  return { missing, ...(entries <= IN_FLIGHT_MAX && { inFlight: entries, holdMs: BUSY_MS }) };
+  return { missing, ...(entries <= IN_FLIGHT_MAX && { inFlight: entries }) };
 }

@@ -131,11 +131,3 @@ export async function supportsDryRuns(client: NodeClient): Promise<boolean> {
   const response = await client.request("POST", "/v1/import?dryRun", { body: "", headers: LINES, allow: [400] });
   return ((await response.json()) as Partial<ImportResponse>).dryRun === true;
 }
-
-/** Checks with an empty import whether the node accepts idempotency keys on imports. It doesn't at the first feature level. */
-export async function supportsNamedImports(client: NodeClient, name: string): Promise<boolean> {
-  const options = { body: "", headers: { ...LINES, "idempotency-key": name }, allow: [400, 409] };
-  const response = await client.request("POST", "/v1/import?firstLine=1", options);
-  await response.arrayBuffer();
-  return response.ok;
-}

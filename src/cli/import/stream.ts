@@ -2,7 +2,7 @@ import { InputError } from "../../kernel/assert.ts";
 import { CliError, EXIT } from "../framework/exit.ts";
 import type { NodeClient } from "../framework/http-client.ts";
 import { writeHeaders } from "../records/write-options.ts";
-import { type ImportSummary, sendRequest, supportsNamedImports } from "./batch-request.ts";
+import { type ImportSummary, sendRequest } from "./batch-request.ts";
 import type { FileUploads } from "./file-uploads.ts";
 import type { LineBlock } from "./lines.ts";
 import { ParallelSenders, type Watermark } from "./parallel-senders.ts";
@@ -81,10 +81,7 @@ export async function importBlocks(
   const held: PartitionedBlock[] = [];
   const reached = await sendAll(client, untilCounter(blocks, held), start, options);
   if (held.length === 0) return summary;
-  const isNamed = await supportsNamedImports(client, nameForCounters).catch((error: unknown) => {
-    throw stopped(error, reached, false);
-  });
-  await sendAll(client, joined(held, blocks), { ...reached, name: isNamed ? nameForCounters : null }, options);
+  await sendAll(client, joined(held, blocks), { ...reached, name: nameForCounters }, options);
   return summary;
 }
 

@@ -10,7 +10,7 @@ import { valueText } from "./kv-command.ts";
 type HistoryResponse = ResponseOf<"GET /v1/history/{bucket}/{key}">;
 type Written = HistoryResponse["writes"][number]["values"][number];
 
-/** Labels for the number in a write to a counter. They depend on the type, because nodes of earlier releases don't send `partial`. */
+/** Labels for the number in a write to a counter, which is only one node's part of the value. */
 const PART_NAMES: Partial<Record<Written["type"], string>> = { counter: "subtotal", bounded: "share" };
 
 const END: Readonly<Record<HistoryResponse["end"], string>> = {

@@ -223,8 +223,8 @@ function bucketsCommand(): Command {
 
 type BucketResponse = ResponseOf<"GET /v1/buckets/{bucket}">;
 
-/** True if a DELETE, which removes all of the bucket's settings, would remove only the TTL. Nodes of feature level 2 have no other
- *  settings, and support no other way to remove the TTL. */
+/** True if a DELETE, which removes all of the bucket's settings, would remove only the TTL. A PUT would leave empty
+ *  settings, which count towards the limit of buckets with settings. */
 function hasOnlyTtl({ bucket: _bucket, version: _version, ttl: _ttl, ...others }: BucketResponse): boolean {
   return Object.values(others).every((setting) => setting === null);
 }

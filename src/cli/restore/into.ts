@@ -70,7 +70,7 @@ export async function restoreInto(
     digest,
     counters: counters.length,
     waiting,
-    // Programs of earlier releases read this list. The configuration is copied, so nothing of it can be refused.
+    // Scripts for 0.2.0 may read this list. The configuration is copied, so nothing of it can be refused.
     refused: [],
     leftOut,
     ...sets,

@@ -4,7 +4,6 @@ import { present } from "../../kernel/assert.ts";
 import { CliError, EXIT } from "../framework/exit.ts";
 import type { NodeClient } from "../framework/http-client.ts";
 import type { EncryptedLines } from "../framework/temporary.ts";
-import { supportsNamedImports } from "../import/batch-request.ts";
 import { lineBlocks } from "../import/lines.ts";
 import { importBlocks } from "../import/stream.ts";
 import { formatCount } from "../output/format.ts";
@@ -55,10 +54,7 @@ async function apply(client: NodeClient, scope: Scope, changes: Changes, reason:
   await sendItems(client, deletes, reason, "a record can't be deleted");
   await sendItems(client, additions.lines(), reason, "a version of an object can't be added");
   const plain = await importAll(client, lines, reason);
-  const isNamed = !counterWrites.lines.isEmpty && (await supportsNamedImports(client, "restore"));
-  const counters = isNamed
-    ? await counterWrites.writeTo(targetOf(client, scope, reason))
-    : await importAll(client, counterWrites.lines, reason);
+  const counters = await counterWrites.writeTo(targetOf(client, scope, reason));
   const refusedCount = plain.refusedCount + counters.refusedCount;
   const { differing } = counters;
   if (refusedCount === 0) return { differing, refusal: null };
@@ -76,8 +72,7 @@ export async function predictRefusals(
   bucket: string,
   { lines, counterWrites, deletions }: Changes,
 ): Promise<string | null> {
-  // A node that doesn't know schemas may not know dry runs either.
-  const listed = await client.request("GET", "/v1/schemas", { allow: [403, 404] });
+  const listed = await client.request("GET", "/v1/schemas", { allow: [403] });
   const { schemas } = (await listed.json()) as Partial<ResponseOf<"GET /v1/schemas">>;
   if (!schemas?.some((schema) => schema.bucket === bucket)) return null;
   const deleted = new Set(deletions);

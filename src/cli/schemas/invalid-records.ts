@@ -98,8 +98,7 @@ export async function findBesideConflicts(
     return scan.checked === 0 && scan.complete && !scan.missing && !scan.leftOut ? null : scan;
   } catch (error) {
     if (!(error instanceof CliError)) throw error;
-    // A node of an earlier release doesn't know the call, and its cluster has no schemas.
-    if (error.exitCode !== EXIT.notFound) out.note(`invalid records are left out: ${error.message}`);
+    out.note(`invalid records are left out: ${error.message}`);
     return null;
   }
 }

@@ -5,7 +5,6 @@ import { positive } from "../framework/arguments.ts";
 import { contextOf, withExamples } from "../framework/context.ts";
 import { refuseTogether } from "../framework/exclusive-options.ts";
 import { CliError, EXIT } from "../framework/exit.ts";
-import type { NodeClient } from "../framework/http-client.ts";
 import { unreachedNodes } from "../framework/node-discovery.ts";
 import type { Output } from "../output/output.ts";
 
@@ -119,15 +118,13 @@ function renewCommand(): Command {
   return withExamples(command, ["with the same lifetime", "token renew 1f0c6a5be2d94b07"]);
 }
 
-type ClientTokenView = ResponseOf<"GET /v1/tokens">["tokens"][number];
-
 function listCommand(): Command {
   const command = new Command("ls")
     .description("list client tokens and join tokens, without their secrets")
     .action(async (_options, self: Command) => {
       const { out, client } = contextOf(self);
       const response = await client.get("/cluster/tokens");
-      const clients = await clientTokens(client);
+      const { tokens: clients } = await client.get("/v1/tokens");
       out.result({ ...response, clients }, () => {
         out.table(
           ["token", "state", "left", "region", "expires", "by"],
@@ -155,13 +152,6 @@ function listCommand(): Command {
       });
     });
   return withExamples(command, ["which tokens are still valid", "token ls"]);
-}
-
-/** Returns an empty list if the node runs a release without client tokens. */
-async function clientTokens(client: NodeClient): Promise<readonly ClientTokenView[]> {
-  const response = await client.request("GET", "/v1/tokens", { allow: [404] });
-  const { tokens = [] } = (await response.json()) as Partial<ResponseOf<"GET /v1/tokens">>;
-  return tokens;
 }
 
 function revokeCommand(): Command {
