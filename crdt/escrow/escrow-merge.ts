@@ -31,8 +31,9 @@ import {
 // know whether its disk has lost writes. It doesn't spend its old shares then, and begins a new one. So shares pile up.
 //
 // A node merges only its own shares, once it may spend them again. It works in rounds. Before each round it waits until
-// all owners have what it has, and it has all that they wrote before. So nothing merges while an owner is unreachable.
-// In a round, its shares collect what closed shares of any node gave them. Then it takes each step that is possible:
+// all owners have what it has, and it has all that they wrote before. So nothing merges while an owner is unreachable,
+// or while a former holder of the shard may still have given rights that no owner knows of. In a round, its shares
+// collect what closed shares of any node gave them. Then it takes each step that is possible:
 //
 // 1. It *closes* each share but its first, and moves their free rights to the first. No node that knows this gives to a
 //    closed share. If rights are still on their way there, the closed share collects them in a later round, and passes

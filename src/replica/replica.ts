@@ -171,7 +171,6 @@ export class Replica implements ReplicaApi {
     const pause = (): Promise<void> => nextTurn(options.env.timers);
     this.documents = new DocumentStore({
       store: options.store,
-      owners: this.owners,
       pipeline: parts.pipeline,
       read: (key) => this.read(key),
       pause,

@@ -47,12 +47,8 @@ export const ofTheDerived: readonly Mutant[] = [
     by("sim/scenarios/backups", /begins to receive snapshots/),
     ["const now = await this.#wholeMoment();", "const now = await this.#options.data.moment();"],
   ),
-  inFile("src/replica/write/own-actors.ts")("derived-rights-ignore-an-unknown-owner", BY_UNKNOWN_OWNER, [
-    "if (this.mayBeMore()) return false;\n    return this.others()?.every(({ node }) => stable?.vector.covers",
-    "return this.others()?.every(({ node }) => stable?.vector.covers",
-  ]),
-  inFile("src/replica/read/documents.ts")("derived-compaction-ignores-an-unknown-owner", BY_UNKNOWN_OWNER, [
-    "if (this.#options.owners.mayBeMore())",
-    "if (this.#options.owners.others.length < 0)",
+  inFile("src/replica/stability/stability.ts")("derived-stability-ignores-an-unknown-owner", BY_UNKNOWN_OWNER, [
+    " || owners.mayBeMore()) return false;",
+    ") return false;",
   ]),
 ];

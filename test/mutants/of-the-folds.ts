@@ -54,7 +54,7 @@ export const ofTheFolds: readonly Mutant[] = [
     "if (cutoff && start",
     "if (false && start",
   ]),
-  inFile("src/replica/gc/fold-writes.ts")("fold-before-seal-is-stable", rule(/waits until all owners/), [
+  inFile("src/replica/gc/counter-folder.ts")("fold-before-seal-is-stable", rule(/waits until all owners/), [
     "planFolds(row, (dot) => stable.covers(dot))",
     "planFolds(row, () => true)",
   ]),

@@ -61,13 +61,13 @@ export const ofTheRemovals: readonly Mutant[] = [
     "withId(planned.adds, named.id)",
     "planned.adds",
   ]),
-  collection("collected-before-stable", written(/collected-before-stable$/), [
-    "if (!this.#isEverywhere(round.vectors)) return POLL_MS;",
-    "",
+  inFile("src/replica/stability/rounds.ts")("collected-before-stable", written(/collected-before-stable$/), [
+    "pipeline.stability.reaches(partition, vector)",
+    "true",
   ]),
   collection("collected-in-one-round", written(/collected-in-one-round$/), [
-    "{ idle, vectors: this.#vectors() }",
-    "{ idle, vectors: round.vectors }",
+    "return async () => ((await this.#removeTombstones(idle))",
+    "return ((await this.#removeTombstones(idle))",
   ]),
   carried("move-drops-tombstones", written(/move-drops-tombstones$/), [", ...tombstonesOf(stored)]", "]"]),
   carried("move-gives-new-ids", written(/move-gives-new-ids$/), ["id: idOf(cell) }", "id: idOf(cell) + 1 }"]),

@@ -5,6 +5,7 @@ import { type Finder, inFile, type Mutant } from "./mutant.ts";
 const law = (named: RegExp): Finder => ({ tests: "test/crdt/laws-merged-shares.test.ts", named });
 const scenario = (named: RegExp): Finder => ({ tests: "test/sim/scenarios/restarted-shares.test.ts", named });
 const MODEL = law(/never oversold/);
+const FORMER_HOLDER: Finder = { tests: "test/cluster/placement/former-holder-shares.test.ts", named: /former holder/ };
 
 const opening = (named: RegExp): Finder => ({ tests: "test/sim/scenarios/new-stock.test.ts", named });
 
@@ -66,7 +67,11 @@ export const ofTheShares: readonly Mutant[] = [
   ]),
   transfers("share-merge-needs-a-write", scenario(/later start/), ["if (this.#hasAny) this.#merger.resume();", ""]),
   inFile("src/replica/escrow/share-merger.ts")("share-merge-waits-for-nobody", scenario(/cut off/), [
-    "pipeline.runs.hasAllReached(partition, vector)",
-    "true",
+    "return async () => ((await this.#write(requests))",
+    "return ((await this.#write(requests))",
+  ]),
+  inFile("src/replica/stability/stability.ts")("share-merge-forgets-former-holder", FORMER_HOLDER, [
+    "!this.#options.owners.awaitsFormerOwner && this.#allOwners(",
+    "this.#allOwners(",
   ]),
 ];

@@ -5,7 +5,7 @@ import { inFile } from "./mutant.ts";
 
 const watermarks = inFile("src/replica/watermarks/watermarks.ts");
 const digests = inFile("src/replica/watermarks/digests.ts");
-const stability = inFile("src/replica/watermarks/stability.ts");
+const stability = inFile("src/replica/watermarks/stable-vectors.ts");
 const topology = inFile("src/replica/relay/topology.ts");
 
 const by = (named: RegExp): Finder => ({ tests: "test/sim/scenarios/staleness.test.ts", named });

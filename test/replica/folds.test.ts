@@ -23,7 +23,7 @@ import {
 import { ENDED_MOVES_MAX, type EndedMove } from "../../src/core/metadata/moves.ts";
 import { type ActorId, parseNodeId, parseRegion, startOfActor } from "../../src/kernel/ids.ts";
 import { FOLD_TUNING, FoldSchedule } from "../../src/replica/gc/fold-schedule.ts";
-import { foldOf } from "../../src/replica/gc/fold-writes.ts";
+import { foldOf } from "../../src/replica/gc/counter-folder.ts";
 import { valuesToCarry } from "../../src/replica/migration/values.ts";
 import { ReplicaSet } from "../../src/replica/types/replica-set.ts";
 import { FULL_STATE } from "../core/metadata/kinds-and-events/full-state.ts";

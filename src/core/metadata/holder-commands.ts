@@ -124,7 +124,7 @@ function withoutHolder(holders: Holders, node: string): Holders {
 }
 
 /** Removes a holder that stays a member. Behind a network partition, it may still continue the sum of a counter that
- *  the others have deleted. So they keep their tombstones for it (replica/gc/tombstone-gc.ts). */
+ *  the others have deleted. So nothing is stable for them until it returns (replica/stability/stability.ts). */
 function asFormer(state: ControlState, holders: Holders, node: string, since: number): Holders {
   const rest = withoutHolder(holders, node);
   if (!hadRule(state, "formerHolders")) return rest;

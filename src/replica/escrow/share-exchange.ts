@@ -111,9 +111,9 @@ export class ShareExchange {
   unconfirmed(counter: Counter, held: readonly Held[], side: Side): GivenSince[] {
     const rights = waitingIn(held.filter(this.isOwn), side);
     if (rights.length === 0) return rights;
-    const { runs } = this.#options.pipeline;
-    const { partition } = this.#options.pipeline.place(counter);
-    return rights.filter(({ since }) => !runs.isStable(partition, since));
+    const { pipeline } = this.#options;
+    const { partition } = pipeline.place(counter);
+    return rights.filter(({ since }) => !pipeline.stability.isStableAmongOwners(partition, since));
   }
 
   /** Concurrent callers with the same id share one request. */

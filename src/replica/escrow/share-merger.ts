@@ -1,5 +1,5 @@
-import { countersToMerge, type Op, type Row, type VersionVector } from "../../../crdt/index.ts";
-import { PeriodicTask } from "../../runtime/async/periodic-task.ts";
+import { IDLE_MS, type NextRound, POLL_MS, RETRY_MS, Rounds } from "../stability/rounds.ts";
+import { countersToMerge, type Op, type Row } from "../../../crdt/index.ts";
 import type { Env } from "../../runtime/env/env.ts";
 import type { RowKey, Store } from "../../storage/store.ts";
 import { recordOfAuxRow } from "../rows/aux-rows.ts";
@@ -11,18 +11,12 @@ import type { Pipeline } from "../write/pipeline.ts";
 import { mergeBucket } from "./merge-index.ts";
 
 // Merges this node's shares of bounded counters in the background (crdt/escrow/escrow-merge.ts). A round reads the records,
-// waits until all owners have everything that this node had then, and takes one step in each record. The step's commit
-// queues the record again.
+// waits until they are stable, and takes one step in each record. The step's commit queues the record again.
 
 /** The most records in one round, and in the queue. More: fewer rounds; fewer: less memory. */
 const ROUND_MAX = 5_000;
 /** How many records are written together. More: fewer commits; fewer: clients' writes wait less. */
 const STEP = 50;
-/** How often a round checks whether the other owners have caught up. */
-const POLL_MS = 1_000;
-/** The pause after a refusal, as when the disk is full or a bucket is moving. */
-const RETRY_MS = 30_000;
-const IDLE_MS = 3_600_000;
 
 const MERGING = { author: "starling", reason: "a node merges its shares of a counter" };
 
@@ -33,42 +27,35 @@ export interface ShareMergerOptions {
   readonly store: Pick<Store, "scanKeys">;
 }
 
-interface Round {
-  readonly requests: readonly ClientWrite[];
-  /** By partition, what this node had after it read the records. */
-  readonly vectors: ReadonlyMap<number, VersionVector>;
-}
-
 export class ShareMerger {
   readonly #options: ShareMergerOptions;
-  readonly #task: PeriodicTask;
+  readonly #rounds: Rounds;
   /** The records that have changed since their last round. */
   readonly #queue = new Map<string, RowKey>();
   /** True if the index may have records that aren't queued. */
   #needsScan = false;
   /** The last key that the scan in progress has read. */
   #scanned: string | undefined;
-  #round: Round | null = null;
 
   constructor(options: ShareMergerOptions) {
     this.#options = options;
-    this.#task = new PeriodicTask(options.env, () => this.#step().catch((error) => ignoreTransient(error) ?? RETRY_MS));
+    this.#rounds = new Rounds(options, () => this.#begin());
   }
 
   /** Looks for the work that earlier runs have left. */
   resume(): void {
     this.#needsScan = true;
-    this.#task.within(POLL_MS);
+    this.#rounds.wake();
   }
 
   stop(): void {
-    this.#task.stop();
+    this.#rounds.stop();
   }
 
   committed(record: RowKey, row: Row): void {
     if (countersToMerge(row, this.#options.owners.self).length === 0) return;
     this.#enqueue(record);
-    this.#task.within(POLL_MS);
+    this.#rounds.wake();
   }
 
   #enqueue({ bucket, key }: RowKey): void {
@@ -76,36 +63,23 @@ export class ShareMerger {
     else this.#needsScan = true;
   }
 
-  /** Resolves with the time until the next step. */
-  async #step(): Promise<number> {
-    const { pipeline } = this.#options;
-    if (!this.#round && this.#queue.size === 0 && !this.#needsScan && this.#scanned === undefined) return IDLE_MS;
-    if (!pipeline.runs.isCaughtUp()) return POLL_MS;
-    this.#round ??= await this.#begin();
-    const { requests, vectors } = this.#round;
-    if (![...vectors].every(([partition, vector]) => pipeline.runs.hasAllReached(partition, vector))) return POLL_MS;
-    this.#round = null;
-    return (await this.#write(requests)) ? POLL_MS : RETRY_MS;
-  }
-
-  async #begin(): Promise<Round> {
+  async #begin(): Promise<NextRound> {
     const { owners, pipeline } = this.#options;
+    if (this.#queue.size === 0 && !this.#needsScan && this.#scanned === undefined) return IDLE_MS;
+    if (!pipeline.runs.isCaughtUp()) return POLL_MS;
     const records = new Map((await this.#scanPage()).map((record) => [rowId(record), record]));
     for (const [id, record] of this.#queue) records.set(id, record);
     this.#queue.clear();
     const requests: ClientWrite[] = [];
     for (const record of records.values()) {
-      if (this.#task.isStopped) break;
+      if (this.#rounds.isStopped) break;
       const row = await pipeline.rows.read(record).catch(ignoreTransient);
       const counters = row ? countersToMerge(row, owners.self) : [];
       const ops = counters.map((stable): Op => ({ path: stable[0].path, slot: { op: "merge", stable } }));
       if (ops.length > 0) requests.push({ ...record, ops, seen: "blind", ...MERGING });
     }
-    const partitions = new Set(requests.map((request) => pipeline.place(request).partition));
-    return {
-      requests,
-      vectors: new Map([...partitions].map((id) => [id, pipeline.partition(id).state.vector.copy()])),
-    };
+    if (requests.length === 0) return POLL_MS;
+    return async () => ((await this.#write(requests)) ? POLL_MS : RETRY_MS);
   }
 
   async #scanPage(): Promise<RowKey[]> {
@@ -122,7 +96,7 @@ export class ShareMerger {
   async #write(requests: readonly ClientWrite[]): Promise<boolean> {
     let isDone = true;
     for (const part of this.#options.pipeline.stepsOf(requests, STEP)) {
-      if (this.#task.isStopped) break;
+      if (this.#rounds.isStopped) break;
       const results = await this.#options.pipeline.write(part).catch(ignoreTransient);
       const refused = part.filter((_, i) => !results || isTransient(results[i]));
       for (const request of refused) this.#enqueue(request);

@@ -1,3 +1,4 @@
+import { CounterFolder, type CounterFolderOptions } from "./counter-folder.ts";
 import { PeriodicTask } from "../../runtime/async/periodic-task.ts";
 import type { Env } from "../../runtime/env/env.ts";
 import { Mutex } from "../../storage/mutex.ts";
@@ -29,7 +30,8 @@ const EVICT_INTERVAL_MS = 30_000;
 export interface GcSchedulerOptions
   extends ReceiptGcOptions,
     Pick<CheckpointOptions, "saved">,
-    Pick<TombstoneGcOptions, "earliestNowMs" | "folds" | "ignoredCounts"> {
+    Pick<TombstoneGcOptions, "earliestNowMs">,
+    Pick<CounterFolderOptions, "folds" | "ignoredCounts"> {
   readonly env: Env;
   readonly partitions: readonly Partition[];
   readonly reader: RowReader;
@@ -48,6 +50,7 @@ export class GcScheduler {
   readonly #receiptGc: ReceiptGc;
   readonly #stranded: StrandedEntries;
   readonly #tombstoneGc: TombstoneGc;
+  readonly #folder: CounterFolder;
   readonly #checkpoint: Checkpoint;
   readonly #task: PeriodicTask;
   /** Bytes appended to the log since it was last truncated because of low disk space. */
@@ -61,7 +64,8 @@ export class GcScheduler {
     this.#options = options;
     this.#receiptGc = new ReceiptGc(options);
     this.#stranded = new StrandedEntries(options);
-    this.#tombstoneGc = new TombstoneGc(options);
+    this.#folder = new CounterFolder(options);
+    this.#tombstoneGc = new TombstoneGc({ ...options, onStable: (...found) => this.#folder.fold(...found) });
     this.#checkpoint = new Checkpoint(options);
     this.#task = new PeriodicTask(options.env, () =>
       this.#runExclusive(() => this.#maintain()).then(() => this.#everyMs()),
@@ -74,11 +78,13 @@ export class GcScheduler {
     this.#task.within(isUrgent ? FIRST_RUN_MS : this.#everyMs());
     this.#options.expiryReaper.start();
     this.#tombstoneGc.start();
+    this.#folder.start();
   }
 
   stop(): void {
     this.#options.expiryReaper.stop();
     this.#tombstoneGc.stop();
+    this.#folder.stop();
     this.#task.stop();
   }
 

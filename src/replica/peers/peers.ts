@@ -38,7 +38,7 @@ import type { PeerSync } from "../types/status.ts";
 import type { Traces } from "../types/traces.ts";
 import type { VectorWaiters } from "../types/waiters.ts";
 import { WatermarkCodec } from "../watermarks/codec.ts";
-import { Stability } from "../watermarks/stability.ts";
+import { StableVectors } from "../watermarks/stable-vectors.ts";
 import { Watermarks } from "../watermarks/watermarks.ts";
 import type { Received } from "../write/jobs.ts";
 import type { Pipeline, Published } from "../write/pipeline.ts";
@@ -101,7 +101,7 @@ export class Peers implements PeerHost {
   readonly comparison: Comparison;
   readonly watermarks: Watermarks;
   readonly rounds: RoundSchedule;
-  readonly #stability: Stability;
+  readonly #stableVectors: StableVectors;
   readonly #sources: Sources;
   readonly #relay: Relay;
   readonly #gaps = new Gaps();
@@ -153,7 +153,7 @@ export class Peers implements PeerHost {
       peers: () => this.#outgoing,
       logPos: () => this.tail.lastPos,
     };
-    this.#stability = new Stability({ ...shared, partitions });
+    this.#stableVectors = new StableVectors({ ...shared, partitions });
     this.#sources = new Sources({ ...shared, heartbeatMs, runs, canRelay: () => this.#quorumFence.isCaughtUp });
     this.rounds = new RoundSchedule({ ...shared, syncIntervalMs: this.syncIntervalMs, region: node.region });
     this.peerListener = new PeerListener({
@@ -342,7 +342,7 @@ export class Peers implements PeerHost {
       () => {
         this.#review = null;
         this.#reviewedMs = clock.monotonicMs();
-        this.#stability.advance();
+        this.#stableVectors.advance();
         this.#sources.choose();
         this.#relay.offer(this.#sources.offers);
         for (const peer of this.#outgoing) peer.followOwners();
@@ -387,7 +387,7 @@ export class Peers implements PeerHost {
   }
 
   forgetAcknowledged(node: NodeId): void {
-    this.#stability.forget(node);
+    this.#stableVectors.forget(node);
     for (const { acks, caughtUpWith, leading } of this.partitions) {
       acks.delete(node);
       leading.delete(node);

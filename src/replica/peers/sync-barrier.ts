@@ -26,7 +26,7 @@ const POLL_MS = 50;
 
 export interface SyncBarrierOptions {
   readonly env: Pick<Env, "clock" | "timers">;
-  readonly pipeline: Pick<Pipeline, "partition" | "runs">;
+  readonly pipeline: Pick<Pipeline, "partition" | "stability">;
   readonly waiting: VectorWaiters;
   readonly peers: Pick<Peers, "outgoing" | "showed">;
 }
@@ -54,7 +54,7 @@ export class SyncBarrier {
           peers.outgoing.map((peer) => this.#syncWith(peer, partition, requests, untilMs).catch(ignoreTransient)),
         ),
       );
-    return requests.every((dot) => pipeline.runs.isStable(partition, dot));
+    return requests.every((dot) => pipeline.stability.isStableAmongOwners(partition, dot));
   }
 
   async #syncWith(peer: OutboundPeer, partition: number, requests: readonly Dot[], untilMs: number): Promise<void> {

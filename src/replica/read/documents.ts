@@ -6,7 +6,6 @@ import { commitOf } from "../../storage/store.ts";
 import { documentOf, noPartRow, partRow, partsBucket, partsOfDocument, readPart } from "../rows/document-parts.ts";
 import { rowId } from "../rows/row-ids.ts";
 import type { ReadResult } from "../types/records.ts";
-import type { ReplicaSet } from "../types/replica-set.ts";
 import { Unavailable } from "../types/unavailable.ts";
 import type { Pipeline, Published } from "../write/pipeline.ts";
 import type { WorkingRow } from "../write/transaction.ts";
@@ -21,7 +20,6 @@ export interface DocumentRead extends ReadResult {
 
 export interface DocumentStoreOptions {
   readonly store: Store;
-  readonly owners: ReplicaSet;
   readonly pipeline: Pipeline;
   readonly read: (key: RowKey) => Promise<ReadResult>;
   /** Gives other work a turn. */
@@ -88,25 +86,17 @@ export class DocumentStore {
     }
   }
 
-  /** Returns a predicate that is true for an edit whose base nobody will extend any more. That holds when each owner
-   *  has the edit, and this node has everything that those owners had written until then. */
+  /** Returns a predicate that is true for an edit whose base nobody will extend any more, because the edit is stable. */
   settled(key: RowKey): (dot: Dot) => boolean {
-    const { stable, caughtUpWith } = this.#knownOf(key);
-    return (dot) => stable?.covers(dot) || caughtUpWith.every((vector) => vector?.covers(dot));
+    const { pipeline } = this.#options;
+    const { partition } = pipeline.place(key);
+    return (dot) => pipeline.stability.covers(partition, dot);
   }
 
-  /** Does each other owner have all that `vector` covers, and does this node have all that those owners had written
-   *  until then? */
+  /** Is everything stable that `vector` covers in the partition of this record? */
   isKnownToAll(key: RowKey, vector: VersionVector): boolean {
-    const { stable, caughtUpWith } = this.#knownOf(key);
-    return stable?.reaches(vector) || caughtUpWith.every((known) => known?.reaches(vector));
-  }
-
-  #knownOf(key: RowKey): { stable: VersionVector | undefined; caughtUpWith: (VersionVector | undefined)[] } {
-    // Nothing is known of an owner that this node may have forgotten in a rollback.
-    if (this.#options.owners.mayBeMore()) return { stable: undefined, caughtUpWith: [undefined] };
-    const { caughtUpWith, stable } = this.#options.pipeline.partition(this.#options.pipeline.place(key).partition);
-    return { stable: stable?.vector, caughtUpWith: this.#options.owners.others.map(({ id }) => caughtUpWith.get(id)) };
+    const { pipeline } = this.#options;
+    return pipeline.stability.reaches(pipeline.place(key).partition, vector);
   }
 
   /** Replaces parts by equivalent ones. Nothing changes for readers. Returns false if the disk was full. */

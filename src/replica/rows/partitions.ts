@@ -26,7 +26,7 @@ export interface Partition extends StoredPartition {
   readonly shown: Map<NodeId, { readonly vector: VersionVector; readonly askedMs: number }>;
   /** The owners whose `acks` may cover entries that this node is missing. */
   readonly leading: Set<NodeId>;
-  /** What the watermarks of all owners prove together (replica/watermarks/stability.ts). Null while they prove
+  /** What the watermarks of all owners prove together (replica/watermarks/stable-vectors.ts). Null while they prove
    *  nothing. */
   stable: Stable | null;
   /** By actor: from which seq on its entries are dropped, because one of them can't be applied

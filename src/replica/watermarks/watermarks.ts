@@ -51,9 +51,9 @@ import { PendingWatermarks, type TimedWatermark } from "./pending.ts";
 // So the staleness may be overestimated, but never underestimated. For the same reason, an age is the larger of those
 // by this node's monotonic clock, which stops while the machine is suspended, and by its wall clock.
 //
-// codec.ts has the wire format, digests.ts the digests, and pending.ts the queue. stability.ts derives which entries
-// all owners have. relay/source-link.ts receives watermarks, and gives a relayed one the earliest time at which it can
-// have been made. db/consistency/staleness.ts makes reads wait.
+// codec.ts has the wire format, digests.ts the digests, and pending.ts the queue. stable-vectors.ts derives which
+// entries all owners have. relay/source-link.ts receives watermarks, and gives a relayed one the earliest time at which
+// it can have been made. db/consistency/staleness.ts makes reads wait.
 
 export interface WatermarksOptions {
   readonly env: Pick<Env, "clock" | "timers">;

@@ -1,4 +1,4 @@
-import type { Dot, VersionVector } from "../../../crdt/index.ts";
+import type { VersionVector } from "../../../crdt/index.ts";
 import { present } from "../../kernel/assert.ts";
 import { type ActorId, type NodeId, nodeOfActor, startOfActor } from "../../kernel/ids.ts";
 import type { Commit } from "../../storage/store.ts";
@@ -94,26 +94,6 @@ export class OwnActors {
   /** True once `isCaughtUp` has returned true. */
   get wasCaughtUp(): boolean {
     return this.#isCaughtUp;
-  }
-
-  /** Does each other owner have this dot, and does this node have all that they had then? From then on no node accepts
-   *  the dot's request again, and all duplicates of that request are here. */
-  isStable(partition: number, dot: Dot): boolean {
-    const { caughtUpWith, stable } = this.#partitions[partition] ?? {};
-    if (this.mayBeMore()) return false;
-    return (
-      this.others()?.every(({ node }) => stable?.vector.covers(dot) || caughtUpWith?.get(node)?.covers(dot)) ?? false
-    );
-  }
-
-  /** Like `isStable`, for everything that a vector covers. */
-  hasAllReached(partition: number, vector: VersionVector): boolean {
-    const { caughtUpWith, stable } = this.#partitions[partition] ?? {};
-    if (this.mayBeMore()) return false;
-    return (
-      this.others()?.every(({ node }) => stable?.vector.reaches(vector) || caughtUpWith?.get(node)?.reaches(vector)) ??
-      false
-    );
   }
 
   readonly #hasOwnOf = (shown: VersionVector, partition: number): boolean => {

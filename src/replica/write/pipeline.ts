@@ -1,3 +1,4 @@
+import { Stability, type StabilityOptions } from "../stability/stability.ts";
 import type { Entry, Hlc, Stamp, VersionVector } from "../../../crdt/index.ts";
 import { decodeRow, EMPTY_ROW, HLC_ZERO, leafOf, stateOfLeaf } from "../../../crdt/index.ts";
 import { present } from "../../kernel/assert.ts";
@@ -36,7 +37,7 @@ import { Watches } from "./watches.ts";
 // The single-writer commit pipeline, through which every local and remote change passes.
 
 export interface PipelineOptions extends TransactionContext {
-  readonly owners: TransactionContext["owners"] & Pick<ReplicaSet, "endedRuns" | "mustTakeEntries">;
+  readonly owners: TransactionContext["owners"] & StabilityOptions["owners"] & Pick<ReplicaSet, "endedRuns" | "mustTakeEntries">;
   readonly node: NodeId;
   readonly isReplaying?: boolean;
   readonly store: Store;
@@ -75,6 +76,7 @@ export class Pipeline {
   readonly tail: LogTail;
   readonly planner: Planner;
   readonly runs: OwnActors;
+  readonly stability: Stability;
   readonly watches: Watches;
   /** Null unless this node sends traces. */
   readonly traces: Traces | null;
@@ -102,6 +104,7 @@ export class Pipeline {
     this.tail = new LogTail(options.tailBytes, options.saved.lastPos);
     const { settings } = options.saved;
     this.runs = new OwnActors(options.node, options.partitions, settings);
+    this.stability = new Stability(options);
     this.#actor = new RunActor(options.env, options.node, settings, (run) => this.runs.made(run));
     this.#journalSeq = options.saved.lastJournalSeq;
     this.watches = new Watches(options);

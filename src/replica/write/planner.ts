@@ -29,6 +29,7 @@ import { rowId } from "../rows/row-ids.ts";
 import type { Program } from "../types/program.ts";
 import type { Authorship, ClientWrite, Write } from "../types/records.ts";
 import { hasSeen, isClientWrite, RefusedItem } from "../types/records.ts";
+import type { Stability } from "../stability/stability.ts";
 import type { Traces } from "../types/traces.ts";
 import { Unavailable } from "../types/unavailable.ts";
 import { repeatTrial, together } from "./atomic-writes.ts";
@@ -65,6 +66,7 @@ export interface PlannedRows {
   /** The actor under which this node writes now. */
   readonly actor: ActorId;
   readonly runs: OwnActors;
+  readonly stability: Stability;
   readonly watches: Watches;
   readonly traces: Traces | null;
   beginRunAfter(startMs: number): void;
@@ -92,7 +94,7 @@ export class Planner {
   /** The part of an Author that is the same for all writes. */
   readonly #sharedAuthorFields: Pick<Author, "mayCountFor" | "isStable"> = {
     mayCountFor: (run) => this.#rows.runs.mayCountFor(run),
-    isStable: (partition, dot) => this.#rows.runs.isStable(partition, dot),
+    isStable: (partition, dot) => this.#rows.stability.isStableAmongOwners(partition, dot),
   };
 
   constructor(options: PlannerOptions, rows: PlannedRows) {

@@ -14,7 +14,7 @@ import type { Watermarks } from "./watermarks.ts";
  *  anti-entropy. */
 const SNAPSHOTS_MAX = 40;
 
-export interface StabilityOptions {
+export interface StableVectorsOptions {
   readonly clock: Clock;
   readonly owners: Pick<ReplicaSet, "onChange">;
   readonly partitions: readonly Pick<Partition, "state" | "stable">[];
@@ -30,13 +30,13 @@ interface Snapshot {
 }
 
 /** Keeps `Partition.stable` up to date. */
-export class Stability {
-  readonly #options: StabilityOptions;
+export class StableVectors {
+  readonly #options: StableVectorsOptions;
   readonly #snapshots: Snapshot[] = [];
   /** By owner: its watermarks from before this time are ignored (monotonic ms). */
   readonly #sinceMs = new Map<NodeId, number>();
 
-  constructor(options: StabilityOptions) {
+  constructor(options: StableVectorsOptions) {
     this.#options = options;
     options.owners.onChange(() => this.#clear());
   }
