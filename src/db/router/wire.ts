@@ -1,4 +1,5 @@
 import { z } from "zod";
+import { fromBinaryString, toBinaryString } from "../../kernel/binary-string.ts";
 import { EMPTY_BYTES, fromUtf8, utf8 } from "../../kernel/bytes.ts";
 import { retryAgeMsIn } from "../../kernel/prefer-header.ts";
 import { ProblemError } from "../../kernel/problem-error.ts";
@@ -117,7 +118,7 @@ export function headOf(op: { name: string; isRead: boolean }, context: Context, 
     "idempotency-key": idempotencyKey,
     "starling-retry": context.retryAgeMs === undefined ? undefined : `retry-age-ms=${context.retryAgeMs}`,
     // A header has one character for each byte.
-    "starling-reason": reason && String.fromCharCode(...utf8(reason)),
+    "starling-reason": reason && toBinaryString(utf8(reason)),
     ...request.headers,
   };
   return {
@@ -156,7 +157,7 @@ export function received(head: RequestHead, bytes: Uint8Array = EMPTY_BYTES): [C
     timeoutMs: timeoutIn(parameters.get("timeoutMs")),
     idempotencyKey: headers["idempotency-key"],
     retryAgeMs: retryAgeMsIn(headers["starling-retry"]),
-    reason: reason && fromUtf8(Uint8Array.from(reason, (char) => char.charCodeAt(0))),
+    reason: reason && fromUtf8(fromBinaryString(reason)),
   };
   // A copy: a value stays in memory with its row, and the rest of the frame must not stay with it.
   return [context, { method, path, named, headers, parameters, body: new Uint8Array(bytes) }];
