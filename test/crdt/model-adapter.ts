@@ -2,7 +2,8 @@
 // every value is an element of a set. Views of a PartitionHost, made anew when it changed.
 
 import type { Cell, Dot, Entry, Op, Row } from "../../crdt/index.ts";
-import { dotKey, joinAnswers, lastSeq, planWrite, SEQ_LIMIT, VersionVector } from "../../crdt/index.ts";
+import { dotKey, lastSeq, planWrite, SEQ_LIMIT, VersionVector } from "../../crdt/index.ts";
+import { joinAnswers } from "../../crdt/model-rules.test-kit.ts";
 import { assert, present } from "../../src/kernel/assert.ts";
 import { fromUtf8, utf8 } from "../../src/kernel/bytes.ts";
 import type { ActorId } from "../../src/kernel/ids.ts";

@@ -2,7 +2,8 @@
 // partition-faults.ts, the truth in partition-oracle.ts.
 
 import type { Dot, DotKey, Entry, Op, Row, Seen, TravellingRow } from "../../crdt/index.ts";
-import { includes, joinAnswers, planWrite, VersionVector } from "../../crdt/index.ts";
+import { includes, planWrite, VersionVector } from "../../crdt/index.ts";
+import { joinAnswers } from "../../crdt/model-rules.test-kit.ts";
 import { assertNever, present } from "../../src/kernel/assert.ts";
 import { utf8 } from "../../src/kernel/bytes.ts";
 import type { ActorId } from "../../src/kernel/ids.ts";

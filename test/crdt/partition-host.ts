@@ -20,7 +20,6 @@ import {
   isEmptyRow,
   lastSeq,
   mayCut,
-  mayDrop,
   mayHeal,
   openRow,
   readSum,
@@ -35,6 +34,7 @@ import {
   VersionVector,
   wantsSnapshot,
 } from "../../crdt/index.ts";
+import { mayDrop } from "../../crdt/model-rules.test-kit.ts";
 import { fnv1a } from "../../src/kernel/hashing.ts";
 import type { ActorId } from "../../src/kernel/ids.ts";
 

@@ -18,7 +18,6 @@ import {
   includes,
   lastSeq,
   mayCut,
-  mayDrop,
   mayHeal,
   openRow,
   snapshotHeals,
@@ -27,6 +26,7 @@ import {
   VersionVector,
   wantsSnapshot,
 } from "../../crdt/index.ts";
+import { mayDrop } from "../../crdt/model-rules.test-kit.ts";
 import { MAX_EARLY, MAX_EARLY_REMOVES } from "../../crdt/partition.ts";
 import { InternalError } from "../../src/kernel/assert.ts";
 import type { ActorId } from "../../src/kernel/ids.ts";

@@ -4,6 +4,7 @@ import type { Finder, Mutant } from "./mutant.ts";
 import { inFile } from "./mutant.ts";
 
 const rules = inFile("crdt/partition.ts");
+const model = inFile("crdt/model-rules.test-kit.ts");
 const host = inFile("test/crdt/partition-host.ts");
 const env = inFile("test/crdt/partition-env.ts");
 const faults = inFile("test/crdt/partition-faults.ts");
@@ -114,7 +115,7 @@ export const ofTheModel: readonly Mutant[] = [
     "  node.actor = env.newActor(node.name);\n  node.disk = node.disk.clone();",
     "  node.disk = node.disk.clone();",
   ]),
-  rules("guest-forgets-after-one-ack", BY_ENV, ["return ownersAcks.every(", "return ownersAcks.some("]),
+  model("guest-forgets-after-one-ack", BY_ENV, ["return ownersAcks.every(", "return ownersAcks.some("]),
   faults("removed-owner-drops-at-once", BY_ENV, [" || !node.disk.mayDrop(env.ownersSeenBy(node))", ""]),
   env("guest-serves-no-copy", BY_ENV, ["if (copy) this.send", "if (copy && this.isOwner(node)) this.send"]),
   faults("drop-keeps-actor", BY_ENV, [
@@ -129,7 +130,7 @@ export const ofTheModel: readonly Mutant[] = [
     "if (known.reaches(read.client.token)) this",
     "this",
   ]),
-  rules("join-without-vectors", BY_MAP, [
+  model("join-without-vectors", BY_MAP, [
     "(vector.covers(cell.dot) && !holders.some((holder) => holder.vector.reaches(vector)))",
     "(vector === null && holders.length === 0)",
   ]),
@@ -289,8 +290,8 @@ export const ofTheRules: readonly Mutant[] = [
     "  if (!entry.group && placesOf(entry) > 1) return false;\n",
     "",
   ]),
-  rules("join-forgets-stubs", BY_MAP, ["(row.stubs.has(key) || (vector.covers", "(vector === null || (vector.covers"]),
-  rules("join-believes-any-absence", { env: ["reads", "traceless"] }, [
+  model("join-forgets-stubs", BY_MAP, ["(row.stubs.has(key) || (vector.covers", "(vector === null || (vector.covers"]),
+  model("join-believes-any-absence", { env: ["reads", "traceless"] }, [
     " && !holders.some((holder) => holder.vector.reaches(vector))",
     " && holders.length >= 0",
   ]),
