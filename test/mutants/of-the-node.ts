@@ -109,8 +109,8 @@ const ofReplication: readonly Mutant[] = [
     "copy-of-what-its-peer-lost",
     byTest("copies", /lost a row of it without a trace/),
     [
-      "if (sum && staged.body.length > 0 && !equalBytes(staged.sum, sum)) await",
-      "if (sum && staged.body.length < 0) await",
+      "if (staged.body.length > 0 && !equalBytes(staged.sum, sum)) await",
+      "if (staged.body.length < 0) await",
     ],
   ),
   repair("healed-without-new-sums", BY_DISKS, [

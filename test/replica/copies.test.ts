@@ -1,5 +1,4 @@
 import { describe, expect, it } from "vitest";
-import { VersionVector } from "../../crdt/index.ts";
 import { present } from "../../src/kernel/assert.ts";
 import { utf8 } from "../../src/kernel/bytes.ts";
 import type { ClientWrite } from "../../src/replica/api.ts";
@@ -100,19 +99,6 @@ describe("who comes when the logs are cut", () => {
     });
   });
 
-  it("gets all there is also between nodes of the first version", async () => {
-    await withNodes(["eu", "us", "ap"], async (scene) => {
-      const { cluster, taps } = scene;
-      taps.isFirstVersion = true;
-      for (const name of ["eu", "ap"]) await cluster.start(name);
-      await cluster.at("eu").writeAll(many("v"));
-      await cutLogs(scene, ["eu", "ap"]);
-      await cluster.start("us");
-      await cluster.converged();
-      expect(cluster.at("us").status().records).toBe(300);
-    });
-  });
-
   it("gets what differs, once, where it was away for a while", async () => {
     await withNodes(["eu", "us", "ap"], async (scene) => {
       const { cluster, copiedBytes } = scene;
@@ -162,9 +148,9 @@ describe("who comes when the logs are cut", () => {
 });
 
 it("a copy that can't be read is closed: the peer serves only so many at a time", async () => {
-  const none = new VersionVector().encode();
+  const none = new Uint8Array();
   const answers = new Map<string, unknown>([
-    ["copy-open", { id: 1, rows: 1, vector: none, floor: none }],
+    ["copy-open", { id: 1, rows: 1, vector: none, floor: none, leaves: [0], sums: none, staged: [], more: 0 }],
     ["copy-read", { rows: [] }],
     ["copy-close", null],
   ]);
@@ -174,7 +160,7 @@ it("a copy that can't be read is closed: the peer serves only so many at a time"
     return answers.get(op);
   };
   const options = { env: { clock: { wallMs: () => 0, monotonicMs: () => 0 } }, sizes: { answerBytes: 1_000 } };
-  const copy = await SnapshotReader.open({ request } as unknown as Link, options, { partition: 0 });
+  const copy = await SnapshotReader.open({ request } as unknown as Link, options, { partition: 0, leaves: [0] });
   await expect(copy.all()).rejects.toThrow("truncated");
   expect(asked).toEqual(["copy-open", "copy-read", "copy-close"]);
 });

@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 import type { Entry, VersionVector } from "../../crdt/index.ts";
-import { encodeRow } from "../../crdt/index.ts";
+import { ActorIndex, encodeRow, ShortVectors } from "../../crdt/index.ts";
 import { present } from "../../src/kernel/assert.ts";
 import { utf8 } from "../../src/kernel/bytes.ts";
 import { makeActorId, parseNodeId } from "../../src/kernel/ids.ts";
@@ -33,7 +33,8 @@ async function peerAt(seq: number): Promise<BulkSource> {
     await pipeline.receive(Array.from({ length: seq }, (_, i) => entry(i + 1)));
     const { vector } = pipeline.partition(pipeline.place(KEY).partition).state;
     const row = present(await pipeline.rows.read(KEY), "it is sound");
-    reply = { vector: vector.encode(), rows: [{ ...KEY, body: encodeRow(row) }] };
+    const short = ShortVectors.of(new ActorIndex(), [vector], [parseNodeId("us")]);
+    reply = { vector: short.encode(), rows: [{ ...KEY, body: encodeRow(row) }] };
   });
   const link = {
     request: async (_op: string, { leaves }: { leaves: number[] }) => ({ ...reply, sound: leaves }),

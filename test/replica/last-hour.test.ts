@@ -37,7 +37,7 @@ describe("the last hour", () => {
     expect([stepMs, untilMs]).toEqual([20_000, start.wallMs + 80_000]);
   });
 
-  test("forgets what is older, and nodes that were silent for an hour; a node of an earlier version has no load", () => {
+  test("forgets what is older, and nodes that were silent for an hour; keeps a report that has no load", () => {
     const { hour, pass } = make();
     hour.note("gone", load(1));
     for (let minute = 0; minute < 90; minute++) {

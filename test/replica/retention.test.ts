@@ -2,10 +2,7 @@ import { describe, expect, it } from "vitest";
 import { type Dot, emptyPartition, encodeEntry, HLC_ZERO, VersionVector } from "../../crdt/index.ts";
 import { nodeOfActor } from "../../src/kernel/ids.ts";
 import { LogRetention, type LogRetentionOptions } from "../../src/replica/gc/log-retention.ts";
-import type { MerkleRepairOptions } from "../../src/replica/repair/merkle-repair.ts";
-import { LAYOUT } from "../../src/replica/replica.ts";
 import type { Partition } from "../../src/replica/rows/partitions.ts";
-import { SnapshotServer } from "../../src/replica/snapshot/server.ts";
 import { ReplicaSet } from "../../src/replica/types/replica-set.ts";
 import { openMemoryStore } from "../../src/storage/memory/store.ts";
 import { type Commit, commitOf, type LogRecord } from "../../src/storage/store.ts";
@@ -214,23 +211,4 @@ it("lets writers go on while a partition's rows are checked", () =>
     const write = pipeline.write([put("k", "v")]).then(() => order.push("written"));
     await Promise.all([check, write]);
     expect(order).toEqual(["written", "checked"]);
-  }));
-
-it("lets writers go on while a partition is checked for a peer that can't verify its snapshot", () =>
-  withPipeline(async (pipeline, _, { repair, store, env }) => {
-    const options = { pipeline, store, env, layout: LAYOUT, vectors: { encode: () => new Uint8Array(0) } };
-    const target = { forSnapshot: () => [] };
-    const server = new SnapshotServer({ ...(options as unknown as MerkleRepairOptions), target }, repair);
-    const { pageSlots } = store;
-    let pages = 0;
-    store.pageSlots = (...range) => {
-      pages += 1;
-      return pageSlots.apply(store, range);
-    };
-    const opening = server.open({ partition: 0 });
-    await pipeline.write([put("k", "v")]);
-    const pagesBefore = pages;
-    await opening;
-    await server.stop();
-    expect(pagesBefore).toBeLessThan(pages);
   }));

@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import { encodeRow } from "../../crdt/index.ts";
+import { ActorIndex, encodeRow, ShortVectors } from "../../crdt/index.ts";
 import { present } from "../../src/kernel/assert.ts";
 import { parseNodeId } from "../../src/kernel/ids.ts";
 import type { ClientWrite } from "../../src/replica/api.ts";
@@ -89,7 +89,7 @@ describe("a row that a disk kept in an old version", () => {
       const { partition, leaf } = pipeline.place(KEY);
       const rows: WireRow[] = [{ ...KEY, body: encodeRow(present(await pipeline.rows.read(KEY), "it is sound")) }];
       await pipeline.write([del(KEY.key)]);
-      const vector = pipeline.partition(partition).state.vector.encode();
+      const vector = ShortVectors.of(new ActorIndex(), [pipeline.partition(partition).state.vector], []).encode();
       const sound = [leaf + 1];
       const link = { request: async () => ({ vector, sound, rows }) } as unknown as Link;
       await repair.compareLeaves({ node: parseNodeId("us"), bulk: async () => link }, partition, [leaf, ...sound]);

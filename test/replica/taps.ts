@@ -1,12 +1,5 @@
 import type { Env, Stream } from "../../src/runtime/env/env.ts";
-import {
-  encodeFrame,
-  FRAME,
-  FrameReader,
-  helloBody,
-  parseBody,
-  type Traffic,
-} from "../../src/runtime/transport/frames.ts";
+import { FrameReader, helloBody, parseBody, type Traffic } from "../../src/runtime/transport/frames.ts";
 
 /** A connection that a node opened to a peer. */
 export interface Tap {
@@ -18,26 +11,9 @@ export interface Tap {
   reset(): void;
 }
 
-/** What the first version knows of what is asked and answered on connections for copies. */
-const FIRST_VERSION = new Set(["id", "partition", "leaves", "offset", "rows", "vector", "floor", "sound"]);
-
-/** Goes through a reader so that frames come whole, without what the first version doesn't know. */
-function asFirstVersion(reader: FrameReader, bytes: Uint8Array): Uint8Array[] {
-  return reader.push(bytes).map(({ type, body }) => {
-    const asked = body as { op?: string; body?: Record<string, unknown> };
-    if ((type !== FRAME.request && type !== FRAME.response) || !asked.body) return encodeFrame(type, body);
-    // Leaves were asked for by `rows` alone, and named in no answer.
-    const isKnown = ([name]: [string, unknown]): boolean =>
-      FIRST_VERSION.has(name) && (name !== "leaves" || asked.op === "rows");
-    return encodeFrame(type, { ...asked, body: Object.fromEntries(Object.entries(asked.body).filter(isKnown)) });
-  });
-}
-
 /** Looks at the connections that nodes open, and can reset them. */
 export class Taps {
   readonly all: Tap[] = [];
-  /** Copies are asked for and answered as between nodes of the first version. */
-  isFirstVersion = false;
   /** Called with what came, before the node gets it. */
   onData: (tap: Tap) => void = () => {};
   /** Whose first bytes are followed by their end in the same turn of the loop. */
@@ -62,8 +38,6 @@ export class Taps {
 
   #tap(stream: Stream, from: string): Stream {
     let tap: Tap | null = null;
-    const [asked, answered] = [new FrameReader(), new FrameReader()];
-    const isOld = (): boolean => this.isFirstVersion && tap?.traffic === "bulk";
     return {
       remote: stream.remote,
       get queuedBytes() {
@@ -78,8 +52,7 @@ export class Taps {
               tap.receivedBytes += bytes.length;
               this.onData(tap);
             }
-            const pieces = isOld() ? asFirstVersion(answered, bytes) : [bytes];
-            for (const piece of pieces) handlers.onData(piece);
+            handlers.onData(bytes);
             if (tap && this.endsAtOnce(tap)) {
               handlers.onClose("reset");
               stream.close();
@@ -93,7 +66,7 @@ export class Taps {
           tap = { from, to: stream.remote.host, traffic, receivedBytes: 0, reset: () => stream.close() };
           this.all.push(tap);
         }
-        for (const piece of isOld() ? asFirstVersion(asked, bytes) : [bytes]) stream.write(piece);
+        stream.write(bytes);
       },
       pause: (paused) => stream.pause(paused),
       close: () => stream.close(),

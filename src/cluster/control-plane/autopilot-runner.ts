@@ -17,7 +17,7 @@ export interface AutopilotHost {
   readonly state: () => ControlState | null;
   /** Returns a lookup of each member's current status in gossip. */
   readonly hearsay: () => (node: string) => GossipStatus | null;
-  readonly syncedAmong: NonNullable<Situation["syncedAmong"]>;
+  readonly syncedAmong: Situation["syncedAmong"];
   readonly propose: (proposal: CommandRequest) => Promise<Pick<Result, "ok">>;
   readonly changeGroup: (change: GroupChange) => Promise<unknown>;
   readonly transfer: (to: string) => void;

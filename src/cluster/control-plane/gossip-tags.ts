@@ -25,8 +25,8 @@ export interface PeerTags {
   readonly state: StateTag | null;
   /** The term in which the node says that it leads; null if it doesn't lead. */
   readonly leads: number | null;
-  /** The node's part in the Raft group, by the configuration that it has applied. Null: unknown, because older versions don't
-   *  send it. */
+  /** The node's part in the Raft group, by the configuration that it has applied. Null if its tags don't say, as
+   *  while it has no state. */
   readonly suffrage: Suffrage | null;
   /** The number of nodes that it waits for to bootstrap a cluster (`cluster.bootstrap_expect`); null if it doesn't wait. */
   readonly expects: number | null;

@@ -1,7 +1,6 @@
 import type { NodeId } from "../../kernel/ids.ts";
 import { IS_COMPLETE } from "../../replica/sync/messages.ts";
 import { ignoreTransient } from "../../replica/types/transient-errors.ts";
-import { RemoteError } from "../../runtime/transport/link.ts";
 import { callRpc } from "../../runtime/transport/rpc.ts";
 import type { PlaneOptions } from "./options.ts";
 
@@ -42,7 +41,7 @@ export class RefillSources {
       if (this.#pending.has(node)) continue;
       this.#pending.add(node);
       void callRpc(peer, IS_COMPLETE, null, RPC_TIMEOUT_MS)
-        .catch((error: unknown) => (isOfEarlierRelease(error) ? true : ignoreTransient(error)))
+        .catch(ignoreTransient)
         .then((isComplete) => {
           this.#pending.delete(node);
           // This node may have caught up with that owner before an operator put the owner's store back.
@@ -53,9 +52,4 @@ export class RefillSources {
         });
     }
   }
-}
-
-/** Earlier releases don't know the call. Their replicas count as complete, so that nodes refill during an upgrade. */
-function isOfEarlierRelease(error: unknown): boolean {
-  return error instanceof RemoteError && error.message.includes("unknown request");
 }

@@ -59,10 +59,7 @@ export function openPlacement({ memoryBudget, ...parts }: PlacementParts, closer
   const detours = new Detours({ env, links, everywhere });
   const reports = new Reports({ ...parts, shards, links, detours });
   closers.push(() => reports.stop());
-  plane.syncedAmong = (node, shard) => {
-    const report = reports.of(node)?.shards.get(shard);
-    return report ? report.syncedAmong : null;
-  };
+  plane.syncedAmong = (node, shard) => reports.of(node)?.shards.get(shard)?.syncedAmong ?? null;
   const balancer = new Balancer({ ...parts, config, reports, isAlive: (node) => parts.isAlive(node as NodeId) });
   closers.push(async () => balancer.stop());
   const order = new ReplicaSelector({ env, everywhere, reports });

@@ -50,11 +50,10 @@ function whyNotToRemove(situation: Situation, { id, role }: Readonly<Member>): s
   if (silent) return `no member in region ${silent.region} is reachable, which may be a network partition`;
   if (role === "voter" || group.configuration.incoming.has(id)) return "it still votes, and nobody can take its place";
   const answering = (holds: readonly string[], shard: number): SyncedAmong[] =>
-    reachable.filter((member) => holds.includes(member.id)).map((member) => situation.syncedAmong?.(member.id, shard));
+    reachable.filter((member) => holds.includes(member.id)).map((member) => situation.syncedAmong(member.id, shard));
   const atRisk = sorted(state.homes).find((home) =>
     home.holders.some(
-      ({ holds }, index) =>
-        holds.includes(id) && mayLoseQuorumWrites(home, holds, answering(holds, home.first + index)),
+      ({ holds }, index) => holds.includes(id) && mayLoseQuorumWrites(holds, answering(holds, home.first + index)),
     ),
   );
   if (atRisk)

@@ -29,7 +29,7 @@ export function bootstrapState({ cluster, partitionBits, founders, atMs }: Comma
     cluster,
     founding: founderOf(founders).instance ?? "",
     partitionBits,
-    // The highest level that all founders support: a new cluster has no nodes of earlier versions.
+    // The highest level that all founders support.
     featureLevel: Math.min(...founders.map(({ protocol }) => protocol.max)),
     members: new Map(),
     followers: new Map(),

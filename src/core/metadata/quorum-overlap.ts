@@ -1,5 +1,3 @@
-import type { Home } from "./homes.ts";
-
 // The quorum intersection check that runs before an unreachable holder is dropped from a shard.
 //
 // A write at `w=quorum` is on more than half of the holders. After one of them is lost, it may be on only half of the
@@ -13,8 +11,8 @@ import type { Home } from "./homes.ts";
 // Invariant: each write that was confirmed at `w=quorum` is on at least half of the holders.
 
 /** What a holder reports: the result of `holdersTag` for the holders among which it is synced, or null if there are
- *  none. Undefined if it runs an earlier release. */
-export type SyncedAmong = number | null | undefined;
+ *  none. */
+export type SyncedAmong = number | null;
 
 /** Identifies a set of holders in a few bytes (FNV-1a). */
 export function holdersTag(holds: readonly string[]): number {
@@ -28,14 +26,7 @@ export function holdersTag(holds: readonly string[]): number {
  *  each later one.
  *  @param holds including the lost holder
  *  @param responsive the report of each other holder that responds and has a complete replica */
-export function mayLoseQuorumWrites(
-  { regions }: Pick<Home, "regions">,
-  holds: readonly string[],
-  responsive: readonly SyncedAmong[],
-): boolean {
+export function mayLoseQuorumWrites(holds: readonly string[], responsive: readonly SyncedAmong[]): boolean {
   const tag = holdersTag(holds);
-  // Earlier releases prove nothing. Their holders count unless the shard is visibly short of a replica.
-  const wanted = regions.reduce((sum, { copies }) => sum + (copies === "all" ? 1 : copies), 0);
-  const synced = responsive.filter((among) => (among === undefined ? holds.length >= wanted : among === tag));
-  return 2 * synced.length < holds.length;
+  return 2 * responsive.filter((among) => among === tag).length < holds.length;
 }

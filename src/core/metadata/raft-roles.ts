@@ -41,7 +41,7 @@ export interface Situation {
   readonly group: GroupView;
   readonly gossipStatus: ReadonlyMap<string, GossipStatus>;
   /** What a holder has last reported about a shard. */
-  readonly syncedAmong?: (node: string, shard: number) => SyncedAmong;
+  readonly syncedAmong: (node: string, shard: number) => SyncedAmong;
   readonly nowMs: number;
 }
 

@@ -81,10 +81,7 @@ export class LossAcceptance {
       const request = { partition, leaves: left, evenDamaged: true };
       const reply = await callRpc(await peer.bulk(), ROWS, request, ROWS_TIMEOUT_MS);
       if (!left.some((leaf) => reply.sound.includes(leaf)))
-        throw new Unavailable(
-          "damaged",
-          "it runs an earlier release, is still adopting a snapshot, or has too large a leaf",
-        );
+        throw new Unavailable("damaged", "it is still adopting a snapshot, or has too large a leaf");
       const beside: WireRow[] = [];
       const rows = this.#repair.decodeRows(reply.rows, partition, beside);
       all.push({ vector: await this.#options.vectors.decode(peer, partition, reply.vector), rows, beside });

@@ -248,8 +248,7 @@ export class MerkleRepair {
     return decoded;
   }
 
-  /** @param leaves the leaves that the peer reports as sound. Older nodes also send rows of damaged leaves, which prove
-   *  nothing */
+  /** @param leaves the leaves that the peer reports as sound. Rows of other leaves prove nothing */
   async #reconcile(
     partition: number,
     leaves: readonly number[],

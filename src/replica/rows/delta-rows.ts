@@ -299,8 +299,8 @@ export class DeltaRowStore implements Store {
     return this.#inner.usage();
   }
 
-  /** Flushes deferred rows, so that older versions can open the data. If that fails, nothing is lost: the deltas are
-   *  durable. */
+  /** Flushes deferred rows, so that a closed store has each row in one piece. If that fails, nothing is lost: the
+   *  deltas are durable. */
   async close(): Promise<void> {
     if (this.#deferred.size > 0) await this.#mutex.run(() => this.#flush(() => true)).catch(() => {});
     await this.#inner.close();

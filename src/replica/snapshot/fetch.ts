@@ -87,7 +87,7 @@ export class SnapshotFetcher {
       const stagedAt = known !== mine && { stagedAt: vectors.encode(kept.staged?.vector ?? askedAt) };
       const request = { known, vector: vectors.encode(askedAt), whole, ...stagedAt };
       const snapshot = await SnapshotReader.open(link, this.#options, { partition: this.#partition.id, ...request });
-      const { leaves = this.#leaves, staged = [], more = 0 } = snapshot.opened;
+      const { leaves, staged, more } = snapshot.opened;
       const { vector, floor, target } = await this.#vectorsOf(snapshot);
       if (!wantsSnapshot(this.#partition.state, floor)) {
         snapshot.close();
@@ -141,15 +141,15 @@ export class SnapshotFetcher {
 
   /** Rows come in the order of leaves. */
   async #stage(snapshot: SnapshotReader, leaves: readonly number[], more: number): Promise<void> {
-    const expected = new Map(leaves.map((leaf, i) => [leaf, snapshot.opened.sums && sumAt(snapshot.opened.sums, i)]));
+    const expected = new Map(leaves.map((leaf, i) => [leaf, sumAt(snapshot.opened.sums, i)]));
     const remaining = [...leaves];
     let rows: LocatedRow[] = [];
     let waiting: StagedLeaf[] = [];
     let bytes = 0;
     const endLeaf = async (leaf: number): Promise<void> => {
-      const sum = expected.get(leaf);
+      const sum = expected.get(leaf) ?? UNKNOWN_SUM;
       const staged = this.#encodeLeaf(leaf, rows, sum);
-      if (sum && staged.body.length > 0 && !equalBytes(staged.sum, sum)) await this.#refuse(leaf);
+      if (staged.body.length > 0 && !equalBytes(staged.sum, sum)) await this.#refuse(leaf);
       waiting.push(staged);
       rows = [];
       bytes += staged.body.length;
@@ -176,7 +176,7 @@ export class SnapshotFetcher {
 
   /** Encodes a leaf for staging. An unreadable record must not block the others, so its leaf is staged without a
    *  body. */
-  #encodeLeaf(leaf: number, rows: readonly LocatedRow[], expected = UNKNOWN_SUM): StagedLeaf {
+  #encodeLeaf(leaf: number, rows: readonly LocatedRow[], expected: Uint8Array): StagedLeaf {
     const { id: partition } = this.#partition;
     const { sha256, salt } = this.#options;
     try {

@@ -2,10 +2,9 @@ import { slotsOf, type VersionVector } from "../../../crdt/index.ts";
 import { InputError } from "../../kernel/assert.ts";
 import { concatBytes, equalBytes } from "../../kernel/bytes.ts";
 import type { Timer } from "../../runtime/env/env.ts";
-import { MAX_FRAME_BYTES } from "../../runtime/transport/frames.ts";
 import { DamagedError, type StoredRow, type StoreSnapshot } from "../../storage/store.ts";
 import type { MerkleRepair, MerkleRepairOptions } from "../repair/merkle-repair.ts";
-import type { SnapshotOpen, SnapshotOpened, SnapshotRead, SnapshotRows } from "../sync/messages.ts";
+import type { DifferingLeaves, SnapshotOpen, SnapshotOpened, SnapshotRead, SnapshotRows } from "../sync/messages.ts";
 import { Unavailable } from "../types/unavailable.ts";
 import { IdempotentLeaves } from "./idempotent-leaves.ts";
 import type { SnapshotTarget } from "./target.ts";
@@ -24,8 +23,6 @@ export const UNKNOWN_SUM: Uint8Array = new Uint8Array(SUM_BYTES).fill(0xff);
 
 const MAX_SNAPSHOTS = 4;
 const IDLE_MS = 60_000;
-/** The size of a response if the request names none. */
-const READ_BYTES = 2 ** 20;
 
 export interface SnapshotServerOptions extends MerkleRepairOptions {
   readonly target: Pick<SnapshotTarget, "forSnapshot">;
@@ -68,9 +65,7 @@ export class SnapshotServer {
     }
     this.#opening += 1;
     try {
-      if (request.vector) await this.#receiptLeaves.refresh();
-      // Checking a whole partition takes too long to hold the writer.
-      if (!request.known && !request.leaves) await this.#repair.scrub(request.partition);
+      if ("known" in request) await this.#receiptLeaves.refresh();
       // The snapshot is of the last commit, and no other commit may come between it and the vector. The slow copying is
       // awaited outside.
       const begun = await this.#options.pipeline.alone(() => this.#begin(request));
@@ -109,24 +104,27 @@ export class SnapshotServer {
     if (p.state.ahead)
       throw new Unavailable("busy", "this node is installing a snapshot of this partition; retry later");
     const sums = p.sums.allInventories();
-    const lacksRequests = {
-      own: await this.#findUnseenRequests(p.id, request.vector),
-      staged: await this.#findUnseenRequests(p.id, request.stagedAt),
-    };
-    const { differing, staged } = compareLeaves(sums, request.known, lacksRequests);
-    const leaves = request.leaves ?? differing;
+    const isNamed = "leaves" in request;
+    const { leaves, staged } = isNamed ? { leaves: request.leaves, staged: [] } : await this.#compare(sums, request);
     // A damaged leaf is never served: a node that is behind the log would mistake lost rows for deletions. A peer that
-    // sends its sums verifies what it receives. For other peers, this node verifies the leaves.
-    if (!request.known && request.leaves) await this.#repair.scrubNow(p, request.leaves);
-    if (request.leaves ? request.leaves.some((leaf) => p.damaged.has(leaf)) : p.damaged.size > 0) throw damaged();
-    const maxBytes = request.known && !request.whole ? this.#options.sizes.partBytes : undefined;
+    // sends its sums verifies what it receives. If it names the leaves, this node verifies them.
+    if (isNamed) await this.#repair.scrubNow(p, leaves);
+    if (isNamed ? leaves.some((leaf) => p.damaged.has(leaf)) : p.damaged.size > 0) throw damaged();
+    const maxBytes = isNamed || request.whole ? undefined : this.#options.sizes.partBytes;
     const opening = store.openSnapshot(
       leaves.map((leaf) => slotsOf(layout, p.id, leaf)),
       maxBytes,
     );
     opening.catch(() => {}); // reported where it is awaited
-    const target = request.leaves ? undefined : this.#options.target.forSnapshot();
+    const target = isNamed ? undefined : this.#options.target.forSnapshot();
     return { opening, leaves, staged, sums, vector: p.state.vector.copy(), floor: p.state.floor.copy(), target };
+  }
+
+  async #compare(sums: Uint8Array, { partition, known, vector, stagedAt }: DifferingLeaves): Promise<ComparedLeaves> {
+    return compareLeaves(sums, known, {
+      own: await this.#findUnseenRequests(partition, vector),
+      staged: await this.#findUnseenRequests(partition, stagedAt),
+    });
   }
 
   /** Returns a predicate: does a leaf have applied idempotent requests above this vector of the peer? */
@@ -139,12 +137,11 @@ export class SnapshotServer {
     return (leaf) => receiptLeaves.hasAbove(first + leaf, above);
   }
 
-  async read({ id, offset, maxBytes, skip = 0 }: SnapshotRead): Promise<SnapshotRows> {
+  async read({ id, offset, maxBytes, skip }: SnapshotRead): Promise<SnapshotRows> {
     const open = this.#snapshots.get(id);
     if (!open) throw new InputError("unknown-copy", "this snapshot is closed; open a new one");
     open.timer.cancel();
     open.timer = this.#idleTimer(id);
-    if (maxBytes === undefined) return { rows: (await open.snapshot.read(offset, READ_BYTES)).map(wholeRow) };
     const bytes = Math.min(maxBytes, this.#options.sizes.answerBytes);
     const rows = open.large?.offset === offset ? [open.large.row] : await open.snapshot.read(offset, bytes);
     const [first] = rows;
@@ -174,33 +171,29 @@ function damaged(): Unavailable {
   return new Unavailable("damaged", "this partition is damaged here; use another owner");
 }
 
-/** Finds the leaves that the peer is missing, and those that it has only staged from earlier snapshots. */
+interface ComparedLeaves {
+  /** The leaves that the peer is missing. */
+  readonly leaves: number[];
+  /** The leaves that it has only staged from earlier snapshots. */
+  readonly staged: number[];
+}
+
 function compareLeaves(
   sums: Uint8Array,
-  known: Uint8Array | undefined,
+  known: Uint8Array,
   lacksRequests: Readonly<Record<"own" | "staged", (leaf: number) => boolean>>,
-): { differing: number[]; staged: number[] } {
-  if (known && known.length !== sums.length && known.length !== 2 * sums.length)
+): ComparedLeaves {
+  if (known.length !== sums.length && known.length !== 2 * sums.length)
     throw new InputError("bad-frame", "the requesting node has a different number of leaves");
   const differing: number[] = [];
   const staged: number[] = [];
   for (let leaf = 0; leaf < sums.length / SUM_BYTES; leaf++) {
     const localSum = sumAt(sums, leaf);
-    if (known && equalBytes(localSum, sumAt(known, leaf)) && !lacksRequests.own(leaf)) continue;
-    const isStaged = known && equalBytes(localSum, sumAt(known, sums.length / SUM_BYTES + leaf));
+    if (equalBytes(localSum, sumAt(known, leaf)) && !lacksRequests.own(leaf)) continue;
+    const isStaged = equalBytes(localSum, sumAt(known, sums.length / SUM_BYTES + leaf));
     (isStaged && !lacksRequests.staged(leaf) ? staged : differing).push(leaf);
   }
-  return { differing, staged };
+  return { leaves: differing, staged };
 }
 
 const toWireRow = ({ bucket, key, body }: StoredRow): SnapshotRows["rows"][number] => ({ bucket, key, body });
-
-/** For a peer whose version can't receive a row in pieces. */
-function wholeRow(row: StoredRow): SnapshotRows["rows"][number] {
-  if (row.body.length > MAX_FRAME_BYTES - READ_BYTES)
-    throw new InputError(
-      "row-too-large",
-      `record ${row.bucket}/${row.key} has ${row.body.length} bytes, and the requesting node's version can't receive it in pieces: upgrade it`,
-    );
-  return toWireRow(row);
-}

@@ -1,7 +1,7 @@
 import { InputError } from "../../kernel/assert.ts";
 import type { NodeId } from "../../kernel/ids.ts";
 import type { Env, Timer } from "../../runtime/env/env.ts";
-import { LinkError, RemoteError } from "../../runtime/transport/link.ts";
+import { LinkError } from "../../runtime/transport/link.ts";
 import { callRpc } from "../../runtime/transport/rpc.ts";
 import { isRelayed } from "../relay/topology.ts";
 import type { Replica } from "../replica.ts";
@@ -19,8 +19,6 @@ const REPORT_EVERY = 5;
  *  still gets one. */
 const REPORT_RELAYED_EVERY = 12.5;
 const TIMEOUT_MS = 5_000;
-/** How long a node that doesn't support this call (an older version) is skipped. */
-const UNSUPPORTED_RETRY_MS = 600_000;
 /** Members and followers come and go. Above this number the oldest report is forgotten. */
 const NODES_MAX = 1_024;
 /** Building a report examines each peer. With more peers than this, one report is reused for a heartbeat: otherwise a
@@ -35,7 +33,6 @@ export class HealthReports {
   readonly #currentReport: () => HealthReport;
   readonly #received = new Map<string, ReceivedHealthReport>();
   readonly lastHour: LoadHistory;
-  readonly #unsupportedUntilMs = new Map<NodeId, number>();
   /** By peer: has it reported being ready on its current link? Its previous process may have had more data. */
   readonly #reportedReady = new Map<string, boolean>();
   /** Called with each received report and its sender. */
@@ -104,20 +101,16 @@ export class HealthReports {
     return this.#received;
   }
 
-  /** Has this peer reported being ready? A peer of an older version can't report, and counts as ready. */
+  /** Has this peer reported being ready? */
   isReady(node: NodeId): boolean {
-    return this.#reportedReady.get(node) ?? this.#unsupportedUntilMs.has(node);
+    return this.#reportedReady.get(node) ?? false;
   }
 
   async #exchange(peer: OutboundPeer): Promise<void> {
-    const { clock } = this.#env;
-    if ((this.#unsupportedUntilMs.get(peer.node) ?? 0) > clock.monotonicMs()) return;
     try {
       this.#record(peer.node, await callRpc(peer, CONDITION, this.#ownReport(), TIMEOUT_MS));
     } catch (error) {
       if (!(error instanceof LinkError || error instanceof InputError)) throw error;
-      if (error instanceof RemoteError || error instanceof InputError)
-        this.#unsupportedUntilMs.set(peer.node, clock.monotonicMs() + UNSUPPORTED_RETRY_MS);
     }
   }
 

@@ -67,23 +67,25 @@ export const ROWS = defineRpc("rows", rowsBody, rowsReply);
 const leafList = z.array(count).max(65_536);
 
 // On the wire, a snapshot is called a "copy".
-const snapshotOpenBody = z.object({
+const differingLeaves = z.object({
   partition: count,
-  /** Send exactly these leaves, whatever the caller has. */
-  leaves: leafList.optional(),
   /** The caller's inventories of all leaves, 16 bytes each, followed by those of any leaves that it staged from earlier
    *  snapshots. A leaf with one of these inventories need not be sent. */
-  known: bytes.optional(),
+  known: bytes,
   /** The caller's vector at that moment. A leaf with idempotent requests above this vector is sent even if its rows are
    *  equal. */
-  vector: bytes.optional(),
+  vector: bytes,
   /** The staged leaves have the receipts of all requests up to this vector. A leaf with later requests is sent even if
    *  its rows are equal. */
   stagedAt: bytes.optional(),
   /** If true, the snapshot has all leaves that differ, however large they are. Otherwise it has as many as fit in one
    *  part. */
-  whole: z.boolean().optional(),
+  whole: z.boolean(),
 });
+export type DifferingLeaves = z.infer<typeof differingLeaves>;
+/** Requests exactly these leaves, whatever the caller has. */
+const namedLeaves = z.object({ partition: count, leaves: leafList });
+const snapshotOpenBody = z.union([differingLeaves, namedLeaves]);
 export type SnapshotOpen = z.infer<typeof snapshotOpenBody>;
 /** A target with more positions counts as unknown. Higher: responses can be larger. Lower: nodes wait for all owners
  *  more often. */
@@ -93,28 +95,21 @@ const snapshotOpenReply = z.object({
   rows: count,
   vector: bytes,
   floor: bytes,
-  /** The leaves in the snapshot; `sums` has their inventories. Nodes of the first version omit this, and send all
-   *  leaves. */
-  leaves: leafList.optional(),
-  sums: bytes.optional(),
+  /** The leaves in the snapshot; `sums` has their inventories. */
+  leaves: leafList,
+  sums: bytes,
   /** The omitted leaves that equal those that the caller has staged. */
-  staged: leafList.optional(),
+  staged: leafList,
   /** How many of the caller's missing leaves are not in this part. */
-  more: count.optional(),
+  more: count,
   /** What the caller must reach in all partitions to have whole atomic batches (snapshot/target.ts). Only the last
    *  part has it, and not if the sender doesn't know it or the caller has named the leaves. */
   target: z.array(bytes).max(TARGET_POSITIONS_MAX).optional(),
 });
 export type SnapshotOpened = z.infer<typeof snapshotOpenReply>;
 export const SNAPSHOT_OPEN = defineRpc("copy-open", snapshotOpenBody, snapshotOpenReply);
-/** A row larger than `maxBytes` is sent in pieces; `skip` is the offset of the next piece. Without `maxBytes`, rows are
- *  never split. */
-const snapshotReadBody = z.object({
-  id: count,
-  offset: count,
-  maxBytes: count.optional(),
-  skip: count.optional(),
-});
+/** A row larger than `maxBytes` is sent in pieces; `skip` is the offset of the next piece. */
+const snapshotReadBody = z.object({ id: count, offset: count, maxBytes: count, skip: count });
 export type SnapshotRead = z.infer<typeof snapshotReadBody>;
 /** `left`: the remaining bytes of a row that is sent in pieces. Such a row is the only one in its response. */
 const snapshotReadReply = z.object({ rows: z.array(wireRow), left: count.optional() });

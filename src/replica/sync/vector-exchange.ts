@@ -1,4 +1,4 @@
-import { type ActorIndex, ShortVectors, VersionVector } from "../../../crdt/index.ts";
+import { type ActorIndex, ShortVectors, type VersionVector } from "../../../crdt/index.ts";
 import { InputError, present } from "../../kernel/assert.ts";
 import type { NodeId } from "../../kernel/ids.ts";
 import { LinkError } from "../../runtime/transport/link.ts";
@@ -57,13 +57,8 @@ export class VectorExchange {
     return this.encodeShort([vector], base && [base]);
   }
 
-  decodeLong(bytes: Uint8Array): VersionVector {
-    return VersionVector.decode(bytes, this.#actors);
-  }
-
-  /** One vector in either form. Rejects like `decodeShort`. */
+  /** One vector. Rejects like `decodeShort`. */
   async decode(sender: Sender, partition: number, bytes: Uint8Array): Promise<VersionVector> {
-    if (!ShortVectors.isShort(bytes)) return this.decodeLong(bytes);
     const [vector] = await this.decodeShort(sender, [partition], bytes);
     return present(vector, "there is a vector for each partition");
   }
@@ -85,9 +80,8 @@ export class VectorExchange {
     return vectors;
   }
 
-  /** The floors, in either form, that were sent together with these vectors. Throws InputError. */
+  /** The floors that were sent together with these vectors. Throws InputError. */
   decodeFloors(bytes: Uint8Array, vectors: readonly VersionVector[]): VersionVector[] {
-    if (!ShortVectors.isShort(bytes)) return [this.decodeLong(bytes)];
     const short = decodeFor(vectors.length, bytes);
     return vectors.map((vector, at) => {
       const floor = short.expand(this.#actors, at, [vector]);
@@ -96,9 +90,8 @@ export class VectorExchange {
     });
   }
 
-  /** One vector in either form, without the earlier runs if this node doesn't know them. Throws InputError. */
+  /** One vector, without the earlier runs if this node doesn't know them. Throws InputError. */
   decodeAtLeast(partition: number, bytes: Uint8Array): VersionVector {
-    if (!ShortVectors.isShort(bytes)) return this.decodeLong(bytes);
     const short = decodeFor(1, bytes);
     return this.#expandAll(short, [partition])?.[0] ?? short.listedOf(this.#actors, 0);
   }

@@ -129,9 +129,10 @@ export interface HealthReport {
   readonly disk: DiskSpaceLevel;
   /** Entries that other nodes reported to this node and that it is missing. */
   readonly behindEntries: number | null;
-  /** Older versions don't send it. */
+  /** Absent if it can't be read. */
   readonly load?: Load | undefined;
-  /** The digest of its data, equal on all nodes that have the same data. Older versions don't send it. */
+  /** The digest of its data, equal on all nodes that have the same data. A release before 0.2.0, which this node
+   *  meets while the cluster waits to open, may omit it. */
   readonly digest?: string | undefined;
   /** The last line of its audit log. */
   readonly audit?: { readonly line: number; readonly hash: string } | undefined;

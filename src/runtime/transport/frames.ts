@@ -137,8 +137,7 @@ export const helloBody = z.object({
   /** The kind of traffic on this connection. Each kind has its own, so that a bulk transfer never delays a push, and a
    *  push never delays a vote. */
   traffic: z.enum(["control", "delta", "bulk", "security", "client", "shard-delta", "shard-bulk"]),
-  /** The number of the shard that a link is for. Shard links have their own traffic kinds, which earlier versions refuse: those versions
-   *  would ignore this field, and mistake the shard's entries for their own. */
+  /** The number of the shard that a link is for. Only with the traffic kinds `shard-delta` and `shard-bulk`. */
   shard: count.optional(),
   partitionBits: count,
   /** Only in clusters whose partitions don't have the usual number of leaves. */
@@ -166,11 +165,11 @@ export const welcomeBody = z.object({
   runs: bytes.optional(),
   keys: count.optional(),
   hasHomes: z.boolean().optional(),
-  /** Nodes of earlier versions don't send it. */
+  /** A release before 0.2.0 may omit it. This node still links to such a release while the cluster waits to open. */
   features: z.array(text).max(64).optional(),
 });
 export type Welcome = z.infer<typeof welcomeBody>;
-/** Null from nodes of earlier versions, which don't send their time. */
+/** A release before 0.2.0 may send null. Its control links must stay up while the cluster waits to open. */
 export const pongBody = z.object({ wallMs: z.number().int(), watermark: bytes.optional() }).nullable();
 export const refuseBody = z.object({
   reason: text,

@@ -1,9 +1,7 @@
-import { expect, it, onTestFinished, vi } from "vitest";
+import { expect, it } from "vitest";
 import { Archive } from "../../../src/cluster/backup/archive/archive.ts";
 import { verifyCluster } from "../../../src/cluster/backup/archive/verify-all.ts";
-import { BACKUP_QUESTION } from "../../../src/cluster/backup/create/holder-rpc.ts";
 import { configFor } from "../../../src/cluster/backup/restore/restorer.ts";
-import { ShardRpc } from "../../../src/cluster/placement/rpc/shard-rpc.ts";
 import { present } from "../../../src/kernel/assert.ts";
 import { toBase64 } from "../../../src/kernel/bytes.ts";
 import { TargetError } from "../../../src/runtime/env/backup-target.ts";
@@ -191,22 +189,10 @@ it.each(["outside a home", "of a shard"])(
   },
 );
 
-it("a request for a full backup neither joins an ordinary backup, nor succeeds at a holder that ignores it", () => {
-  let isOld = false;
-  const { serve } = ShardRpc.prototype;
-  // Holders of earlier releases don't read the head of the request.
-  const spy = vi.spyOn(ShardRpc.prototype, "serve").mockImplementation(function (this: ShardRpc, kind, handler) {
-    serve.call(this, kind, (held, channel, first, from) =>
-      handler(held, channel, isOld && kind === BACKUP_QUESTION ? { ...first, head: null } : first, from),
-    );
-  });
-  onTestFinished(() => spy.mockRestore());
+it("a request for a full backup makes one, and doesn't join an ordinary backup", () => {
   const run = async (c: SimCluster): Promise<void> => {
     await setHome(c, "eu", { buckets: ["b"], regions: { eu: 1 }, shards: 1 });
     expect(await backUpNow(c, "us1", { full: true })).toMatchObject({ state: "done", backup: { full: true } });
-    isOld = true;
-    const reason = expect.stringContaining("eu1: it runs an earlier release");
-    expect(await backUpNow(c, "us1", { full: true })).toMatchObject({ state: "failed", reason });
     await (await sendJson(c, "us1", "POST", "/v1/backup", {})).text();
     expect((await sendJson(c, "us1", "POST", "/v1/backup", { full: true })).status).toBe(409);
   };

@@ -39,7 +39,7 @@ it("maintenance, a paused move and paused rebalancing warn until they end, and a
       expect(await clientAt(c, node)("GET /cluster/health")).toMatchObject({ status: 200, json: { state: "healthy" } });
     }
     expect((await ask("GET /health/ready")).status).toBe(200);
-    // Nodes of earlier releases would count anything that is told here as a fault.
+    // Other nodes would count each check in this report as a fault.
     expect((await ask("GET /cluster/nodes/eu2")).json.condition.checks).toEqual([]);
     await ask("DELETE /cluster/nodes/eu2/maintenance");
     await ask("POST /cluster/rebalance/resume");

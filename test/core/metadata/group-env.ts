@@ -1,4 +1,5 @@
 import { advise } from "../../../src/core/metadata/autopilot.ts";
+import { holdersTag } from "../../../src/core/metadata/quorum-overlap.ts";
 import {
   ANSWER_MS,
   type Decision,
@@ -104,7 +105,11 @@ export class GroupEnv {
   }
 
   situation(hearsay: ReadonlyMap<string, GossipStatus> = this.truth()): Situation {
-    return { state: this.cluster.state, group: this.view(), gossipStatus: hearsay, nowMs: this.nowMs };
+    const { state } = this.cluster;
+    // Each holder is synced among the current holders of its shard.
+    const syncedAmong = (_: string, shard: number): number =>
+      holdersTag([...state.homes.values()].flatMap(({ first, holders }) => holders[shard - first]?.holds ?? []));
+    return { state, group: this.view(), gossipStatus: hearsay, syncedAmong, nowMs: this.nowMs };
   }
 
   step(hearsay?: ReadonlyMap<string, GossipStatus>): Decision {

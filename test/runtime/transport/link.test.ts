@@ -77,7 +77,7 @@ describe("the time of a peer, over its link", () => {
     });
   });
 
-  it("is missing in the answers of an older node, whose round trips count all the same", async () => {
+  it("may be missing in the pongs of a release before 0.2.0, whose round trips still count", async () => {
     await withLink(async ({ peer, kernel, exchanges, link }) => {
       await kernel.sleep(49);
       peer.sends(encodeFrame(FRAME.pong, null));

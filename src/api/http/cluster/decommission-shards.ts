@@ -47,12 +47,12 @@ export function lastReplicasAt(state: ControlState, node: string): LastReplicas 
 /** Continues a sentence about what may be lost, with the shards in which the balancer would refuse to replace this member. */
 export function quorumLossAt(api: Api, state: ControlState, node: string): string {
   const atRisk = allShards(state).filter((shard) => {
-    const [home, holds = []] = [state.homes.get(shard.home), holdersOf(state, shard)?.holds];
+    const holds = holdersOf(state, shard)?.holds ?? [];
     const ready = holds.flatMap((holder) => {
       const report = reportsAt(api)(holder)?.shards.get(shard.number);
       return holder !== node && report?.isReady ? [report.syncedAmong] : [];
     });
-    return home && holds.length > 1 && holds.includes(node) && mayLoseQuorumWrites(home, holds, ready);
+    return holds.length > 1 && holds.includes(node) && mayLoseQuorumWrites(holds, ready);
   });
   if (atRisk.length === 0) return "";
   return `. The other holders of ${listed(atRisk.map(({ name }) => name))} may be missing writes that were confirmed at w=quorum: the removal accepts that loss, and reads at r=quorum won't reveal it`;

@@ -25,7 +25,7 @@ export function configurationOf(state: ControlState): Uint8Array {
 /** Each shard's backup encodes the same tokens, which rarely change. */
 const tokensWithoutSecrets = new WeakMap<ControlState["apiTokens"], ControlState["apiTokens"]>();
 
-/** The state for an unencrypted backup. Earlier releases would restore its tokens as unknown ones, so it needs a feature. */
+/** The state for an unencrypted backup. 0.2.0 would restore its tokens as unknown ones, so it needs a feature. */
 export function withoutS3Secrets(state: ControlState, sha256: Sha256): ControlState {
   if (!hasFeature(state, "backupsWithoutSecrets")) return state;
   const apiTokens =

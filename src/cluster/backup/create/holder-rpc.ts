@@ -21,8 +21,6 @@ export const requestBody: z.ZodType<{ readonly isFull: boolean } | null | undefi
   .object({ isFull: z.boolean() })
   .nullish();
 
-const NOT_FULL = "it runs an earlier release, which makes no full backup on request: upgrade it";
-
 const text = z.string();
 const responseBody = z.union([
   z.object({
@@ -89,9 +87,7 @@ async function callHolder(
       return shardRpc.call(shard, request);
     });
     if (reached.here) return { node: reached.here.replica.node, answer: await here.make(reached.here, isFull) };
-    const answer = parseBody(responseBody, reached.first.head);
-    const isIgnored = isFull && "made" in answer && !answer.made.isFull;
-    return { node: reached.node, answer: isIgnored ? { reason: NOT_FULL } : answer };
+    return { node: reached.node, answer: parseBody(responseBody, reached.first.head) };
   } catch (error) {
     if (!isTransient(error)) throw error;
     return { node: null, answer: { reason: error.message } };

@@ -52,12 +52,13 @@ export interface ShardMade {
   readonly storedBytes: number;
   /** Holders whose latest changes may be missing from the backup, because they can't be reached. */
   readonly without: readonly string[];
-  /** Identifies the encryption key. Holders of earlier releases don't report it. */
+  /** Identifies the encryption key. */
   readonly keyName?: string | undefined;
-  /** See `BackupOutcome`. Holders of earlier releases report none. */
+  /** See `BackupOutcome`. */
   readonly loss?: string | undefined;
-  /** See `BackupRun`. Holders of earlier releases report neither, and ignore a request for a full backup. */
+  /** Only 0.2.0 reads this: without it, its request for a full backup counts as failed. */
   readonly isFull?: boolean | undefined;
+  /** See `BackupRun`. */
   readonly damage?: string | undefined;
 }
 

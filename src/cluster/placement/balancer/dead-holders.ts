@@ -63,7 +63,7 @@ export function whyNotToGiveUp(layout: PlannedLayout, planned: PlannedShard, los
   });
   if (reachable.length === 0) return "no live holder has a complete copy";
   const unreplaced = whyNotReplaced(layout, planned, lost, living);
-  if (unreplaced !== null || !mayLoseQuorumWrites(planned.home, holds, reachable)) return unreplaced;
+  if (unreplaced !== null || !mayLoseQuorumWrites(holds, reachable)) return unreplaced;
   return `the reachable holders may be missing writes that were confirmed at w=quorum: bring ${lost.id} back, or accept that loss with \`starling cluster remove ${lost.id}\``;
 }
 

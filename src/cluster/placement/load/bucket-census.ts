@@ -27,8 +27,8 @@ const resultSchema = z.object({
   isReady: z.boolean(),
   /** The buckets of which the member has records, in each replica. Null if it couldn't count them. */
   buckets: z.array(z.object({ home: text, bucket: text })).nullable(),
-  /** The member's `backup.to`. Earlier versions don't send it. */
-  backupTo: z.string().max(4_096).exactOptional(),
+  /** The member's `backup.to`. */
+  backupTo: z.string().max(4_096),
 });
 export type CensusResult = z.infer<typeof resultSchema>;
 const CENSUS = { channel: "census", request: inHead(requestSchema), response: inHead(resultSchema) };

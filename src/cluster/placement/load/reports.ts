@@ -40,15 +40,15 @@ const shardReport = z.object({
   digest: z.string().max(64),
   damagedLeaves: count,
   isReady: z.boolean(),
-  /** See core/metadata/quorum-overlap.ts. Earlier versions don't report it. */
-  syncedAmong: count.nullable().exactOptional(),
-  /** Set if the holder's disk is full or slow. Earlier versions don't report it. */
+  /** See core/metadata/quorum-overlap.ts. */
+  syncedAmong: count.nullable(),
+  /** Set if the holder's disk is full or slow. */
   isDegraded: z.literal(true).exactOptional(),
   /** What the holder waits for while it copies the shard, starts or leaves. */
   waits: z.string().max(WAITS_CHARS).nullable(),
   /** When the newest backup in this holder's place was made. Absent if it knows of none. */
   backedUpMs: count.exactOptional(),
-  /** Names the key that encrypted that backup; empty if it is unencrypted. Absent from earlier versions. */
+  /** Names the key that encrypted that backup; empty if it is unencrypted. */
   backupKeyName: z.string().max(64).optional(),
   /** Live objects whose bytes are missing from that backup. Absent if there are none. */
   backupMissingObjects: count.exactOptional(),
@@ -58,7 +58,7 @@ export type ShardReport = z.infer<typeof shardReport>;
 const reportBody = z.object({
   freeBytes: count.nullable(),
   totalBytes: count.nullable(),
-  /** Of the event loop (utilization.ts). Absent in a node's first minutes, and from earlier versions. */
+  /** Of the event loop (utilization.ts). Absent in a node's first minutes. */
   utilization: z.number().min(0).max(1).exactOptional(),
   shards: z.array(shardReport).max(SHARDS_MAX),
 });

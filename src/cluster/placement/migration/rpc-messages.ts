@@ -11,8 +11,8 @@ import { BLOB_NAME } from "../../../storage/blobs/blob-store.ts";
 /** Keys may be longer than other texts. */
 const key = z.string();
 const after = key.nullable();
-/** The long form of each partition's vector, or the short form of all and the id of its sender (vector-codec.ts). */
-const vectors = z.array(bytes);
+/** The short form of all partitions' vectors, and the id of its sender (vector-codec.ts). */
+const vectors = z.tuple([bytes, bytes]);
 const record = z.tuple([key, bytes.nullable(), z.array(z.tuple([text, bytes])), z.array(bytes)]);
 const records = z.array(record);
 const place = z.object({ bucket: text, key });
@@ -20,8 +20,8 @@ const holds = z.array(z.object({ hold: place, counter: place }));
 const nothing = z.null();
 /** The runs whose shares a node may sell in a shard (`ReportedOwnership` in retired-actors.ts). */
 const selling = z.object({ sinceMs: count, runs: z.array(text).readonly() }).nullish();
-/** The runs whose shares nobody may sell. Earlier versions name none. */
-const ended = z.array(text).optional();
+/** The runs whose shares nobody may sell. */
+const ended = z.array(text);
 
 const mayHaveChunks = z.literal(true).optional();
 

@@ -1,4 +1,4 @@
-import { ActorIndex, packTable, ShortVectors, unpackTable, VersionVector } from "../../../../crdt/index.ts";
+import { ActorIndex, packTable, ShortVectors, unpackTable, type VersionVector } from "../../../../crdt/index.ts";
 import { present } from "../../../kernel/assert.ts";
 import { fromUtf8, utf8 } from "../../../kernel/bytes.ts";
 import { Unavailable } from "../../../replica/api.ts";
@@ -76,11 +76,8 @@ export class VectorCodec {
   }
 
   /** The result is exactly what the sender has encoded. Rejects with Unavailable if its earlier runs can't be fetched. */
-  async decode(shard: number, encoded: EncodedVectors): Promise<Vectors> {
+  async decode(shard: number, [bytes, sender]: EncodedVectors): Promise<Vectors> {
     const known = this.#knownOf(shard);
-    const [bytes, sender] = encoded;
-    if (!bytes || !sender || !ShortVectors.isShort(bytes))
-      return encoded.map((long) => VersionVector.decode(long, known.actors));
     const short = ShortVectors.decode(bytes);
     const vectors = known.expand(short);
     if (isComplete(vectors)) return vectors;

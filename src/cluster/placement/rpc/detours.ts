@@ -11,8 +11,8 @@ import type { ClientLinks } from "./client-links.ts";
 
 const KIND = "detour";
 const UNREACHABLE = "unreachable";
-/** The refusals that come from the proxy, and not from the target. A proxy of an earlier release doesn't know the kind. */
-const PROXY_REFUSALS: readonly string[] = [UNREACHABLE, "unknown-kind", "link-closed", "stopping", "overloaded"];
+/** The refusals that come from the proxy, and not from the target. */
+const PROXY_REFUSALS: readonly string[] = [UNREACHABLE, "link-closed", "stopping", "overloaded"];
 const PROXIES_MAX = 3;
 /** No detour is tried for this time after all proxies have failed, because the target is probably down. */
 const BACKOFF_MS = { firstMs: 500, maxMs: 4_000 };

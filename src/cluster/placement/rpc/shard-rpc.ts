@@ -111,7 +111,7 @@ export class ShardRpc {
   /** Finds a holder that is fit, else one that serves. Rejects with Unavailable `no-holder`, with Moved, and with NoAnswer. */
   async call(shard: Shard, request: ShardRpcRequest): Promise<ReachedHolder> {
     const { env, plane } = this.#options;
-    // A holder that still runs an old release would accept the request.
+    // While the cluster waits to open, a holder that runs a release before 0.2.0 would accept the request.
     const why = whyClosed(plane.state);
     if (why !== null) throw new Unavailable("not-serving", why);
     const { except = [] } = request;

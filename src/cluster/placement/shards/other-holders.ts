@@ -61,7 +61,6 @@ export class OtherHolders {
       if (isReady && !this.#ready.has(peer.node) && !this.#isComplete()) this.#replica.readiness.forget(peer.node);
       if (isReady) this.#ready.add(peer.node);
       else this.#ready.delete(peer.node);
-      // Holders that run earlier releases refuse this call.
       const mayBeLost = isReady === false && !this.#isComplete();
       if (mayBeLost && (await callRpc(peer, IS_COMPLETE, null, RPC_TIMEOUT_MS).catch(ignoreTransient)) === false)
         this.#incomplete.add(peer.node);

@@ -268,7 +268,7 @@ export class WriteBehind {
     if (stream) log.flushed(stream, memtable.seq);
   }
 
-  /** Flushes everything and removes the flush position, so that the file stands alone and earlier versions open it. If
+  /** Flushes everything and removes the flush position, so that the file opens without the commit log. If
    *  that fails, the commit log keeps the commits for the next start. */
   async close(): Promise<void> {
     const { log, file, state, failure } = this.#options;

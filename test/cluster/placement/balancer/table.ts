@@ -12,6 +12,7 @@ import { apply } from "../../../../src/core/metadata/apply.ts";
 import { decodeCommand, decodeState, encodeCommand, encodeState } from "../../../../src/core/metadata/codec.ts";
 import type { Command, Kind } from "../../../../src/core/metadata/commands.ts";
 import { type Holders, type HomeSettings, nodesOf, shardsByNode } from "../../../../src/core/metadata/homes.ts";
+import { holdersTag, type SyncedAmong } from "../../../../src/core/metadata/quorum-overlap.ts";
 import type { NewMember } from "../../../../src/core/metadata/schemas.ts";
 import type { ControlState } from "../../../../src/core/metadata/state.ts";
 import { present } from "../../../../src/kernel/assert.ts";
@@ -114,13 +115,21 @@ export class Table {
     return this.shards.reduce((sum, [shard, { holds }]) => sum + (holds.includes(node) ? this.bytesOf(shard) : 0), 0);
   }
 
+  /** These holders are slow: after a loss, they have synced only when the shard has all its copies again. */
+  #syncedAmong(shard: Shard, { holds }: Holders): SyncedAmong {
+    const { regions } = present(this.state.homes.get(shard.home), "a shard has a home");
+    const wanted = regions.reduce((sum, { copies }) => sum + (copies === "all" ? 1 : copies), 0);
+    return holds.length >= wanted ? holdersTag(holds) : null;
+  }
+
   get facts(): PlannerInputs {
     const held = new Map([...this.state.members.keys()].map((node) => [node, new Map<number, ReportedShard>()]));
     for (const [shard, holders] of this.shards)
       for (const node of nodesOf(holders)) {
         const isReady = holders.holds.includes(node);
         const bytes = isReady ? this.bytesOf(shard) : 0;
-        held.get(node)?.set(shard.number, { bytes, reads: this.loadOf(shard), writes: 0, isReady, waits: null });
+        const report = { bytes, reads: this.loadOf(shard), writes: 0, isReady, waits: null };
+        held.get(node)?.set(shard.number, { ...report, syncedAmong: this.#syncedAmong(shard, holders) });
       }
     const of = (node: string): ReportedNode => {
       const [shards, disk] = [held.get(node) ?? new Map<number, ReportedShard>(), this.disks.get(node)];
