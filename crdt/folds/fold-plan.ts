@@ -65,14 +65,14 @@ function namesBefore(cells: readonly Cell[], fold: SumsName | undefined): Set<st
 
 export interface FoldTerms {
   /** The cutoff. */
-  readonly lineMs: number;
+  readonly cutoffMs: number;
   /** A counter folds once so many of its sums lie before the cutoff. */
   readonly leastSums: number;
 }
 
 /** A quick test of one counter, before `planFoldIntents`. */
-export function mayFold(row: Row, path: Path, { lineMs, leastSums }: FoldTerms): boolean {
-  return namesBefore(counterAt(row, path), foldOf(lineMs, [])).size >= leastSums;
+export function mayFold(row: Row, path: Path, { cutoffMs, leastSums }: FoldTerms): boolean {
+  return namesBefore(counterAt(row, path), foldOf(cutoffMs, [])).size >= leastSums;
 }
 
 /** Plans a fold intent for each counter of a record that has enough sums before the cutoff. A record with a TTL doesn't
@@ -85,7 +85,7 @@ export function planFoldIntents(row: Row, terms: FoldTerms, isStable: IsStable):
   const { hidden } = hidingIn(row);
   for (const cells of countersIn(row)) {
     const { path } = cells[0] as Cell;
-    const cutoffMs = cutoffBetween(duplicatesOf(row, path, cells), terms.lineMs);
+    const cutoffMs = cutoffBetween(duplicatesOf(row, path, cells), terms.cutoffMs);
     const cutoff = foldOf(cutoffMs, []);
     const fold = foldAmong(cells);
     if (fold && cutoffMs <= startOfActor(fold.actor)) continue;

@@ -108,10 +108,7 @@ const ofReplication: readonly Mutant[] = [
   inFile("src/replica/snapshot/fetch.ts")(
     "copy-of-what-its-peer-lost",
     byTest("copies", /lost a row of it without a trace/),
-    [
-      "if (staged.body.length > 0 && !equalBytes(staged.sum, sum)) await",
-      "if (staged.body.length < 0) await",
-    ],
+    ["if (staged.body.length > 0 && !equalBytes(staged.sum, sum)) await", "if (staged.body.length < 0) await"],
   ),
   repair("healed-without-new-sums", BY_DISKS, [
     "    for (const leaf of heals) resum(p, leaf, batch.rows.values());\n",

@@ -113,8 +113,11 @@ export class OneRow {
     return { seen: { dots: [] }, named: { id: seq, namings } };
   }
 
-  seal(lineMs: number, leastSums = 1, isStable: (dot: Dot) => boolean = () => true): Change {
-    return this.add(COLLECTOR, { adds: planFoldIntents(this.row, { lineMs, leastSums }, isStable).adds, removes: [] });
+  seal(cutoffMs: number, leastSums = 1, isStable: (dot: Dot) => boolean = () => true): Change {
+    return this.add(COLLECTOR, {
+      adds: planFoldIntents(this.row, { cutoffMs, leastSums }, isStable).adds,
+      removes: [],
+    });
   }
 
   fold(isStable: (dot: Dot) => boolean = () => true, actor: ActorId = COLLECTOR): Change[] {
@@ -123,8 +126,8 @@ export class OneRow {
     );
   }
 
-  foldBefore(lineMs: number): void {
-    this.seal(lineMs);
+  foldBefore(cutoffMs: number): void {
+    this.seal(cutoffMs);
     this.fold();
   }
 }

@@ -22,8 +22,8 @@ import {
 } from "../../crdt/index.ts";
 import { ENDED_MOVES_MAX, type EndedMove } from "../../src/core/metadata/moves.ts";
 import { type ActorId, parseNodeId, parseRegion, startOfActor } from "../../src/kernel/ids.ts";
-import { FOLD_TUNING, FoldSchedule } from "../../src/replica/gc/fold-schedule.ts";
 import { foldOf } from "../../src/replica/gc/counter-folder.ts";
+import { FOLD_TUNING, FoldSchedule } from "../../src/replica/gc/fold-schedule.ts";
 import { valuesToCarry } from "../../src/replica/migration/values.ts";
 import { ReplicaSet } from "../../src/replica/types/replica-set.ts";
 import { FULL_STATE } from "../core/metadata/kinds-and-events/full-state.ts";
@@ -294,7 +294,7 @@ it("no run is folded within the lag after an upgrade, or sooner because the clus
   const schedule = new FoldSchedule({ actors, owners, tuning, earliestNowMs: () => 1_000 });
   const lineWith = (past: object): number | undefined => {
     owners.past = { ...NO_PAST, ...past };
-    return schedule.termsOf("b")?.lineMs;
+    return schedule.termsOf("b")?.cutoffMs;
   };
   const removedAt = (atMs: number) => ({ removed: { ids: new Map([["gone", { atMs }]]) } });
   expect([lineWith({ foldsSinceMs: 850 }), lineWith({ foldsSinceMs: 950 })]).toEqual([30, undefined]);
@@ -308,7 +308,7 @@ it("a bucket has no line during a move and for the lag after it, also if the mov
   const schedule = new FoldSchedule({ actors, owners, tuning, earliestNowMs: () => 1_000 });
   const lineAfter = (endedMoves: readonly EndedMove[], moves = new Map<string, unknown>()): number | undefined => {
     owners.past = { ...NO_PAST, moves: moves as never, endedMoves: [...endedMoves] };
-    return schedule.termsOf("b")?.lineMs;
+    return schedule.termsOf("b")?.cutoffMs;
   };
   const ended = (bucket: string, endedAtMs: number) => ({ bucket, endedAtMs, outcome: "done" }) as EndedMove;
   expect([lineAfter([ended("b", 850)]), lineAfter([ended("other", 950)])]).toEqual([30, 30]);
@@ -351,7 +351,7 @@ it("after 3,000 restarts and 300 replacements, a counter of five nodes has at mo
     if (adds.some(({ content }) => content.kind === "counter" && content.base === 0))
       schedule.grew({ bucket: "b", key: "k" }, record.row, []);
     const terms = schedule.take().length > 0 && schedule.termsOf("b");
-    if (terms && record.seal(terms.lineMs, terms.leastSums).adds.length > 0) record.fold(() => true, actor);
+    if (terms && record.seal(terms.cutoffMs, terms.leastSums).adds.length > 0) record.fold(() => true, actor);
   };
   for (const [at, node] of nodes.entries()) count(at, node);
   // That takes five years. The first node never restarts.

@@ -16,6 +16,7 @@ import { problemOf } from "../problems.ts";
 import { positionAt, vectorOf } from "../records/seen.ts";
 import type { Router } from "../router/router.ts";
 import type { FeedCheckpoint, Scope } from "../tokens/feed-token.ts";
+import { joinSeen } from "../tokens/join-seen.ts";
 import {
   fromFull,
   fullSchema,
@@ -27,7 +28,6 @@ import {
   shardPositionOf,
   startSchema,
 } from "../tokens/shard-positions.ts";
-import { joinSeen } from "../tokens/join-seen.ts";
 import { Feed, type FeedChunk, type FeedOptions, isEmpty } from "./feed.ts";
 import { EVENTS, LINES } from "./feed-forms.ts";
 

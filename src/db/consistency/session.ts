@@ -191,7 +191,7 @@ export function sessionText(local: LocalShard, seen: readonly PartitionSeen[]): 
 
 /** One token. If it doesn't fit, a list of tokens in a cluster with homes, or else an abbreviated token. */
 function listedText({ tokens, plane }: LocalShard, seen: readonly PartitionSeen[]): string | null {
-  const token = tokens.sessions.issue(seen) ?? (plane.state?.homes.size ? sessionList(tokens, seen) : null);
+  const token = tokens.sessions.issue(seen) ?? (plane.state?.homes.size ? sessionList(tokens.sessions, seen) : null);
   return token ?? tokens.sessions.abbreviated(seen);
 }
 
@@ -209,14 +209,17 @@ export function sessionPart({ replica, shard, plane }: LocalShard, seen: readonl
 
 /** Several tokens that cover a session together, as a value of `Starling-Session`. Each shard has actors of its own, so one token holds
  *  the latest writes to only some ten shards. Null if the list would be too long. */
-export function sessionList(tokens: Pick<Tokens, "sessions">, seen: readonly PartitionSeen[]): string | null {
+export function sessionList(
+  sessions: Pick<Tokens["sessions"], "issue">,
+  seen: readonly PartitionSeen[],
+): string | null {
   const list: string[] = [];
   for (let left = seen; left.length > 0;) {
     if (list.length === RESPONSE_SESSIONS_MAX) return null;
     let [fitting, tooMany, token]: [number, number, string | null] = [0, left.length + 1, null];
     while (fitting + 1 < tooMany) {
       const count = (fitting + tooMany) >> 1;
-      const made = tokens.sessions.issue(left.slice(0, count));
+      const made = sessions.issue(left.slice(0, count));
       if (made === null) tooMany = count;
       else [fitting, token] = [count, made];
     }

@@ -102,11 +102,7 @@ interface MayBeShort {
 }
 
 /** Throws InputError `bad-feed` if the text is not a token of this stream. */
-export function openFeedToken(
-  tokens: Pick<Tokens, "feeds">,
-  scope: Scope,
-  text: string,
-): FeedCheckpoint & MayBeShort {
+export function openFeedToken(tokens: Pick<Tokens, "feeds">, scope: Scope, text: string): FeedCheckpoint & MayBeShort {
   const all = tokens.feeds.open(text);
   const [hash = 0, endsMs = 0, policies = 0, latestMs = 0] = [0, 1, 2, 3].map((i) => factIn(all, FACTS + i));
   // Tokens of earlier versions have no hash of their scope.

@@ -1,9 +1,9 @@
-import { IDLE_MS, type NextRound, POLL_MS, RETRY_MS, Rounds } from "../stability/rounds.ts";
 import { countersToMerge, type Op, type Row } from "../../../crdt/index.ts";
 import type { Env } from "../../runtime/env/env.ts";
 import type { RowKey, Store } from "../../storage/store.ts";
 import { recordOfAuxRow } from "../rows/aux-rows.ts";
 import { rowId } from "../rows/row-ids.ts";
+import { IDLE_MS, type NextRound, POLL_MS, RETRY_MS, Rounds } from "../stability/rounds.ts";
 import type { ClientWrite } from "../types/records.ts";
 import type { ReplicaSet } from "../types/replica-set.ts";
 import { ignoreTransient, isTransient } from "../types/transient-errors.ts";

@@ -1,4 +1,3 @@
-import { IDLE_MS, type NextRound, RETRY_MS, Rounds, type RoundsOptions, type StableVectorOf } from "../stability/rounds.ts";
 import {
   type Cell,
   compareDots,
@@ -12,6 +11,14 @@ import {
 } from "../../../crdt/index.ts";
 import { latest } from "../../core/conflicts/orderings.ts";
 import type { RowKey } from "../../storage/store.ts";
+import {
+  IDLE_MS,
+  type NextRound,
+  RETRY_MS,
+  Rounds,
+  type RoundsOptions,
+  type StableVectorOf,
+} from "../stability/rounds.ts";
 import type { GcWrite, PlannedEntry } from "../types/records.ts";
 import type { Pipeline } from "../write/pipeline.ts";
 import type { FoldSchedule } from "./fold-schedule.ts";

@@ -80,7 +80,7 @@ export class FoldSchedule {
     // Runs end later in a larger cluster. Each recent owner is a member, or was removed since.
     const removed = [...(past?.removed.ids.values() ?? [])].filter((member) => member.atMs >= atMs).length;
     const cutoffMs = this.#endedBeforeMs(atMs, Math.max(owners.all.length, (past?.members.size ?? 0) + removed));
-    return cutoffMs > 0 ? { lineMs: cutoffMs, leastSums: tuning.leastSums } : null;
+    return cutoffMs > 0 ? { cutoffMs, leastSums: tuning.leastSums } : null;
   }
 
   /** To be called when a write of this node adds a sum to the counter at this path. */

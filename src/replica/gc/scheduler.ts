@@ -1,4 +1,3 @@
-import { CounterFolder, type CounterFolderOptions } from "./counter-folder.ts";
 import { PeriodicTask } from "../../runtime/async/periodic-task.ts";
 import type { Env } from "../../runtime/env/env.ts";
 import { Mutex } from "../../storage/mutex.ts";
@@ -12,6 +11,7 @@ import type { ReplicaSet } from "../types/replica-set.ts";
 import { Unavailable } from "../types/unavailable.ts";
 import type { Published } from "../write/pipeline.ts";
 import { Checkpoint, type CheckpointOptions } from "./checkpoint.ts";
+import { CounterFolder, type CounterFolderOptions } from "./counter-folder.ts";
 import { purgeShredded } from "./crypto-shredding.ts";
 import type { ExpiryReaper } from "./expiry-reaper.ts";
 import type { LogRetention } from "./log-retention.ts";

@@ -1,4 +1,3 @@
-import { IDLE_MS, type NextRound, RETRY_MS, Rounds, type StableVectorOf } from "../stability/rounds.ts";
 import {
   compareDots,
   type Dot,
@@ -13,12 +12,13 @@ import type { Env } from "../../runtime/env/env.ts";
 import { commitOf, type RowKey, type RowRead, type Store } from "../../storage/store.ts";
 import { dueMs } from "../expiry/expiry-index.ts";
 import { recordOfAuxRow } from "../rows/aux-rows.ts";
+import { IDLE_MS, type NextRound, RETRY_MS, Rounds, type StableVectorOf } from "../stability/rounds.ts";
 import type { GcWrite, PlannedEntry } from "../types/records.ts";
 import type { ReplicaSet } from "../types/replica-set.ts";
 import type { Pipeline, Published } from "../write/pipeline.ts";
-import { writeInSteps } from "./write-in-steps.ts";
 import type { IgnoredCounts } from "./ignored-counts.ts";
 import { INDEX_PAGE, tombstoneRowOf } from "./tombstone-index.ts";
+import { writeInSteps } from "./write-in-steps.ts";
 
 // Removes tombstones, in two rounds of causal stability (stability/stability.ts).
 //
@@ -167,7 +167,6 @@ export class TombstoneGc {
       );
     return changed;
   }
-
 }
 
 function removalOf({ bucket, key }: RowKey, cellsIn: (row: Row) => readonly { readonly dot: Dot }[]): GcWrite {

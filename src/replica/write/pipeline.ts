@@ -1,4 +1,3 @@
-import { Stability, type StabilityOptions } from "../stability/stability.ts";
 import type { Entry, Hlc, Stamp, VersionVector } from "../../../crdt/index.ts";
 import { decodeRow, EMPTY_ROW, HLC_ZERO, leafOf, stateOfLeaf } from "../../../crdt/index.ts";
 import { present } from "../../kernel/assert.ts";
@@ -16,6 +15,7 @@ import type { Partition } from "../rows/partitions.ts";
 import type { KeyLocation } from "../rows/row-ids.ts";
 import { KeyLocator, rowId } from "../rows/row-ids.ts";
 import { VectorPacker } from "../rows/stored-vectors.ts";
+import { Stability, type StabilityOptions } from "../stability/stability.ts";
 import type { Program } from "../types/program.ts";
 import type { Write } from "../types/records.ts";
 import type { ReplicaSet } from "../types/replica-set.ts";
@@ -37,7 +37,9 @@ import { Watches } from "./watches.ts";
 // The single-writer commit pipeline, through which every local and remote change passes.
 
 export interface PipelineOptions extends TransactionContext {
-  readonly owners: TransactionContext["owners"] & StabilityOptions["owners"] & Pick<ReplicaSet, "endedRuns" | "mustTakeEntries">;
+  readonly owners: TransactionContext["owners"] &
+    StabilityOptions["owners"] &
+    Pick<ReplicaSet, "endedRuns" | "mustTakeEntries">;
   readonly node: NodeId;
   readonly isReplaying?: boolean;
   readonly store: Store;

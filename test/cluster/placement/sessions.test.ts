@@ -96,11 +96,11 @@ it("a write stays in a session while the asked owner lacks it, whatever the othe
 });
 
 it("a list of tokens covers each partition once, and is left out if it needs more than four", () => {
-  const tokens = {
-    session: (seen: readonly PartitionSeen[]) =>
+  const sessions = {
+    issue: (seen: readonly PartitionSeen[]) =>
       seen.length > 3 ? null : seen.map(({ partition }) => partition).join("-"),
   };
   const seen = Array.from({ length: 13 }, (_, partition) => ({ partition, vector: new VersionVector() }));
-  expect(sessionList(tokens, seen.slice(0, 11))).toBe("0-1-2, 3-4-5, 6-7-8, 9-10");
-  expect(sessionList(tokens, seen)).toBeNull();
+  expect(sessionList(sessions, seen.slice(0, 11))).toBe("0-1-2, 3-4-5, 6-7-8, 9-10");
+  expect(sessionList(sessions, seen)).toBeNull();
 });
