@@ -26,11 +26,11 @@ export const ofTheDocuments: readonly Mutant[] = [
     if (drop.length === 0 || !(await this.#replace(key, put, drop))) return;\n`,
   ]),
   stored("document-compacted-before-all-have-it", BY_PARTS, [
-    "every((vector) => vector?.covers(dot))",
-    "every((vector) => vector || dot)",
+    "pipeline.stability.covers(partition, dot)",
+    "Boolean(partition || dot)",
   ]),
   stored("document-dropped-before-all-know", BY_PARTS, [
-    "every((known) => known?.reaches(vector))",
-    "every((known) => known || vector)",
+    "pipeline.stability.reaches(pipeline.place(key).partition, vector)",
+    "Boolean(pipeline.place(key) && vector)",
   ]),
 ];
