@@ -174,6 +174,11 @@ describe.skipIf(lacking !== "")("rate-limiter-flexible", () => {
     throw error;
   }
 
+  /** ioredis doesn't repeat a transaction whose replies had begun when its node was killed. */
+  function ignoreKill(error: Error): null {
+    return error.name === "AbortError" ? null : ignoreCatchingUp(error);
+  }
+
   it("lets exactly the limit of 500 simultaneous requests from 10 connections pass at one node", async () => {
     const { Redis } = load("ioredis");
     const connections = Array.from({ length: 10 }, (): Redis => new Redis(urlOf("eu")));
@@ -216,7 +221,7 @@ describe.skipIf(lacking !== "")("rate-limiter-flexible", () => {
       let isRunning = true;
       const visits = visitors.map(async ({ region, limiter, user, key }) => {
         for (; isRunning; await sleep(150)) {
-          const hasPassed = await passes(limiter, user).catch(ignoreCatchingUp);
+          const hasPassed = await passes(limiter, user).catch(region === "eu" ? ignoreKill : ignoreCatchingUp);
           if (hasPassed === false) refused.add(key);
           if (hasPassed && refused.has(key)) readmitted.add(key);
           if (hasPassed !== null) serving.add(region);
