@@ -91,7 +91,7 @@ const LINES: Readonly<Record<string, Line>> = {
   "POST /cluster/security/rotate": { ...CHANGE, body: { what: "certificates" } },
   "POST /cluster/security/finalize": { ...CHANGE, body: { cluster: "test" } },
   "GET /cluster/upgrade": {},
-  "POST /cluster/upgrade/finalize": { ...CHANGE, body: { cluster: "test", level: 2 } },
+  "POST /cluster/upgrade/finalize": { ...CHANGE, body: { cluster: "test", level: 7 } },
   "GET /v1/operations/{id}": { named: "drain-us-1" },
   "DELETE /v1/operations/{id}": { ...CHANGE, named: "drain-us-1" },
   "GET /v1/config": { numbers: ["timeoutMs", "since"] },

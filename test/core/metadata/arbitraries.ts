@@ -2,6 +2,7 @@ import * as fc from "fast-check";
 import type { Command, Kind } from "../../../src/core/metadata/commands.ts";
 import type { Policy } from "../../../src/core/metadata/schemas.ts";
 import type { ControlState } from "../../../src/core/metadata/state.ts";
+import { BASE_LEVEL, LEVEL_KNOWN } from "../../../src/kernel/features.ts";
 import {
   Cluster,
   type Fields,
@@ -72,7 +73,7 @@ const claim: fc.Arbitrary<Choice> = fc
     life: fc.integer({ min: 1, max: 3 }),
     /** Now and then of a copied directory. */
     of: fc.option(id, { nil: null, freq: 5 }),
-    protocol: fc.constantFrom({ min: 1, max: 1 }, { min: 1, max: 2 }),
+    protocol: fc.constantFrom({ min: 1, max: BASE_LEVEL }, { min: 1, max: LEVEL_KNOWN }),
     weight: fc.constantFrom(50, 100),
     zone: fc.constantFrom("", "a"),
   })

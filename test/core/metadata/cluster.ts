@@ -5,6 +5,7 @@ import type { Command, CommandOf, Kind } from "../../../src/core/metadata/comman
 import type { Member, NewMember } from "../../../src/core/metadata/schemas.ts";
 import type { ControlState } from "../../../src/core/metadata/state.ts";
 import { present } from "../../../src/kernel/assert.ts";
+import { BASE_LEVEL } from "../../../src/kernel/features.ts";
 
 export const sha256 = (bytes: Uint8Array): Uint8Array => new Uint8Array(createHash("sha256").update(bytes).digest());
 export const hashOfText = (text: string): string => createHash("sha256").update(text).digest("hex");
@@ -28,7 +29,7 @@ export function nodeNamed(id: string, region = "eu", zone = "a"): NewMember {
   const port = 10_000 + Number.parseInt(hashOfText(id).slice(0, 3), 16);
   const at = (i: number): string => `${id}.example:${port + i}`;
   const addresses = { client: at(0), gossip: at(1), peer: at(2) };
-  return { id, region, zone, weight: 100, addresses, protocol: { min: 1, max: 1 } };
+  return { id, region, zone, weight: 100, addresses, protocol: { min: 1, max: BASE_LEVEL } };
 }
 
 export const FOUNDING = {
@@ -93,7 +94,7 @@ export class Cluster {
       ...envelope,
     } as unknown as Command;
     // As it would come out of the log.
-    return decodeCommand(encodeCommand(command), 2);
+    return decodeCommand(encodeCommand(command));
   }
 
   apply(command: Command): Result {

@@ -2,9 +2,10 @@ import { describe, expect, it } from "vitest";
 import { regionsOf } from "../../../src/core/conflicts/policy.ts";
 import { apply, RECENT_MAX } from "../../../src/core/metadata/apply.ts";
 import { decodeState, encodeState } from "../../../src/core/metadata/codec.ts";
-import { MAX } from "../../../src/core/metadata/schemas.ts";
+import { MANY_MAX, MAX } from "../../../src/core/metadata/schemas.ts";
 import { ownersOf, votersFor, votersWanted } from "../../../src/core/metadata/state.ts";
 import { toHex } from "../../../src/kernel/bytes.ts";
+import { BASE_LEVEL, LEVEL_KNOWN } from "../../../src/kernel/features.ts";
 import { Cluster, FOUNDING, hashOfText, instanceOf, MINUTE_MS, nodeNamed, START_MS } from "./cluster.ts";
 
 const memberOf = (cluster: Cluster, id: string) => cluster.state.members.get(id);
@@ -18,7 +19,7 @@ describe("founding", () => {
     expect(four.members.get("n4")?.role).toBe("learner");
     expect([...four.members.values()].map(({ instance }) => instance)).toEqual([instanceOf("n1"), null, null, null]);
     expect(ownersOf(four)).toEqual(["n1", "n2", "n3", "n4"]);
-    expect(four).toMatchObject({ version: 1, featureLevel: 1, ...FOUNDING });
+    expect(four).toMatchObject({ version: 1, featureLevel: BASE_LEVEL, ...FOUNDING });
   });
 
   it("is the same in whatever order the founders are named", () => {
@@ -241,21 +242,15 @@ describe("roles", () => {
   it("the feature level rises when all members know it", () => {
     const cluster = new Cluster("eu");
     const { addresses, instance, zone } = cluster.memberOf("n1");
-    const protocol = { min: 1, max: 2 };
+    const protocol = { min: 1, max: LEVEL_KNOWN };
     cluster.ok("update-member", { member: "n1", addresses, protocol, weight: 50, zone, instance: instance ?? "" });
-    cluster.ok("finalize", { featureLevel: 2 });
-    expect(cluster.state.featureLevel).toBe(2);
+    cluster.ok("finalize", { featureLevel: LEVEL_KNOWN });
+    expect(cluster.state.featureLevel).toBe(LEVEL_KNOWN);
     expect(memberOf(cluster, "n1")).toMatchObject({ weight: 50 });
   });
 
   it("the region of who left is remembered: policies go by it", () => {
     const cluster = new Cluster("eu", "us");
-    for (const member of ["n1", "n2"]) {
-      const { addresses, weight, zone } = cluster.memberOf(member);
-      const said = { addresses, weight, zone, protocol: { min: 1, max: 2 }, instance: instanceOf(member) };
-      cluster.ok("update-member", { member, ...said });
-    }
-    cluster.ok("finalize", { featureLevel: 2 });
     cluster.ok("remove", { member: "n2", cluster: cluster.state.cluster.name });
     expect(regionsOf(cluster.state)).toEqual(
       new Map([
@@ -285,9 +280,9 @@ describe("settings", () => {
 
   it("of a bucket back at the default make room for another's", () => {
     const cluster = new Cluster("eu");
-    for (let i = 0; i < MAX.policies; i++) cluster.ok("set-policy", { bucket: `b${i}`, policy: { show: "max" } });
+    for (let i = 0; i < MANY_MAX; i++) cluster.ok("set-policy", { bucket: `b${i}`, policy: { show: "max" } });
     cluster.ok("set-policy", { bucket: "b7", policy: null }).ok("set-policy", { bucket: "c", policy: { show: "min" } });
-    expect([cluster.state.policies.size, cluster.state.policies.has("b7")]).toEqual([MAX.policies, false]);
+    expect([cluster.state.policies.size, cluster.state.policies.has("b7")]).toEqual([MANY_MAX, false]);
   });
 
   it("of buckets and keys come and go, also of a bucket called __proto__", () => {

@@ -78,7 +78,7 @@ describe("laws of the control state, over random logs", () => {
 
   it("commands, states and snapshots come back from their bytes", () =>
     hold((moments, { cluster }) => {
-      for (const { command } of moments) expect(decodeCommand(encodeCommand(command), 2)).toEqual(command);
+      for (const { command } of moments) expect(decodeCommand(encodeCommand(command))).toEqual(command);
       expect(decodeState(encodeState(cluster.state))).toEqual(cluster.state);
       expect(decodeControl(encodeControl(cluster.control))).toEqual(cluster.control);
     }));

@@ -14,7 +14,7 @@ const KEY = { fingerprint: "0".repeat(64), wrapped: "A".repeat(80) };
 
 function clusterWith(parts: Partial<ControlState>): Cluster {
   const cluster = new Cluster("eu");
-  cluster.control = { ...cluster.control, state: { ...cluster.state, featureLevel: 5, ...parts } };
+  cluster.control = { ...cluster.control, state: { ...cluster.state, ...parts } };
   return cluster;
 }
 

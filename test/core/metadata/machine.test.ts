@@ -11,7 +11,7 @@ import { type Tree, viewOf } from "../../../src/core/metadata/view.ts";
 import { WatchFeed } from "../../../src/core/metadata/watch-feed.ts";
 import { present } from "../../../src/kernel/assert.ts";
 import { utf8 } from "../../../src/kernel/bytes.ts";
-import { LEVEL_KNOWN } from "../../../src/kernel/features.ts";
+import { BASE_LEVEL, LEVEL_KNOWN } from "../../../src/kernel/features.ts";
 import { history, lived, type Moment } from "./arbitraries.ts";
 import { Cluster, FOUNDING, foundersOf, instanceOf, nodeNamed, sha256 } from "./cluster.ts";
 
@@ -80,7 +80,7 @@ describe("the control machine", () => {
     const final = entry(cluster.make("finalize", { featureLevel: LATER }));
     expect(newer.apply(final)).toMatchObject({ ok: true });
     expect(() => older.apply(final)).toThrow(expect.objectContaining({ slug: "unknown-level" }));
-    expect([newer.state?.featureLevel, older.state?.featureLevel]).toEqual([LATER, 1]);
+    expect([newer.state?.featureLevel, older.state?.featureLevel]).toEqual([LATER, BASE_LEVEL]);
     expect(() => older.adopt(newer.encodeTransfer(0) ?? new Uint8Array())).toThrow(/upgrade this node/);
   });
 

@@ -1,5 +1,6 @@
 import { RECENT_MAX } from "../../../src/core/metadata/apply.ts";
 import { MAX } from "../../../src/core/metadata/schemas.ts";
+import { BASE_LEVEL, LEVEL_KNOWN } from "../../../src/kernel/features.ts";
 import {
   Cluster,
   type Fields,
@@ -52,7 +53,7 @@ export const ofTheFounding: readonly Case[] = [
     three,
     "drain",
     { member: "n1" },
-    { level: 2 },
+    { level: LEVEL_KNOWN },
   ),
   refused(
     "version-mismatch",
@@ -140,9 +141,9 @@ export const ofJoining: readonly Case[] = [
     ...joining,
     member: { ...nodeNamed("new"), addresses: { ...nodeNamed("new").addresses, peer: nodeNamed("n2").addresses.peer } },
   }),
-  refused("protocol-mismatch", "it doesn't speak the cluster's level", /2 to 3/, withToken, "join", {
+  refused("protocol-mismatch", "it doesn't speak the cluster's level", /8 to 9/, withToken, "join", {
     ...joining,
-    member: { ...nodeNamed("new"), protocol: { min: 2, max: 3 } },
+    member: { ...nodeNamed("new"), protocol: { min: 8, max: 9 } },
   }),
   {
     slug: "table-full",
@@ -255,7 +256,7 @@ export const ofLife: readonly Case[] = [
   }),
   refused("protocol-mismatch", "a restarted node no longer speaks the level", /n1/, three, "update-member", {
     ...asItIs("n1"),
-    protocol: { min: 2, max: 2 },
+    protocol: { min: LEVEL_KNOWN, max: LEVEL_KNOWN },
   }),
   refused("last-voter", "the only voter has another log", /recover/, () => new Cluster("eu", "us"), "update-member", {
     ...asItIs("n1"),
@@ -266,9 +267,9 @@ export const ofLife: readonly Case[] = [
     instance: instanceOf("n2"),
   }),
   refused("protocol-mismatch", "not all know the new level", /upgrade n1, n2, n3/, three, "finalize", {
-    featureLevel: 2,
+    featureLevel: LEVEL_KNOWN,
   }),
-  refused("bad-level", "the level would not rise", /never goes back/, three, "finalize", { featureLevel: 1 }),
+  refused("bad-level", "the level would not rise", /never goes back/, three, "finalize", { featureLevel: BASE_LEVEL }),
   refused("unknown-node", "it says of a stranger that its runs are over", /n9/, three, "end-runs", {
     node: "n9",
     beforeMs: 1,

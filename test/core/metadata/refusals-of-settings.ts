@@ -1,6 +1,6 @@
 import { ISSUERS_MAX } from "../../../src/core/metadata/issuers.ts";
 import { SCHEMA_BYTES_MAX, SCHEMAS_MAX } from "../../../src/core/metadata/record-schemas.ts";
-import { MAX, TOKEN_LIFE_MS_MAX } from "../../../src/core/metadata/schemas.ts";
+import { MANY_MAX, MAX, TOKEN_LIFE_MS_MAX } from "../../../src/core/metadata/schemas.ts";
 import { TABLES_MAX } from "../../../src/core/metadata/tables.ts";
 import { TEXT_BYTES_MAX, TEXTS_MAX } from "../../../src/core/metadata/texts.ts";
 import { Cluster, MINUTE_MS, nodeNamed, START_MS } from "./cluster.ts";
@@ -153,16 +153,16 @@ export const ofSettings: readonly Case[] = [
   refused(
     "table-full",
     "every bucket has a policy",
-    /256 buckets/,
-    () => filled(three(), MAX.policies, "set-policy", (i) => ({ bucket: `b${i}`, policy: { show: "max" as const } })),
+    /4096 buckets/,
+    () => filled(three(), MANY_MAX, "set-policy", (i) => ({ bucket: `b${i}`, policy: { show: "max" as const } })),
     "set-policy",
     { bucket: "more", policy: { show: "max" } },
   ),
   refused(
     "table-full",
     "every bucket has settings",
-    /256 buckets/,
-    () => filled(three(), MAX.buckets, "set-bucket", (i) => ({ bucket: `b${i}`, settings })),
+    /4096 buckets/,
+    () => filled(three(), MANY_MAX, "set-bucket", (i) => ({ bucket: `b${i}`, settings })),
     "set-bucket",
     { bucket: "more", settings },
   ),
@@ -317,8 +317,8 @@ export const ofAccess: readonly Case[] = [
   refused(
     "table-full",
     "there are as many tokens as there may be",
-    /512 tokens/,
-    () => filled(withRole(), MAX.apiTokens, "api-token-create", (i) => ({ ...apiToken, token: `t00${i}` })),
+    /4096 tokens/,
+    () => filled(withRole(), MANY_MAX, "api-token-create", (i) => ({ ...apiToken, token: `t00${i}` })),
     "api-token-create",
     apiToken,
     { atMs: START_MS },
