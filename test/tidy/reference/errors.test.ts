@@ -40,7 +40,9 @@ const inSource = new Set([
   ...PATTERNS.flatMap((pattern) => captured(source, pattern)),
   ...Object.keys(REFUSALS),
   // The type for an invalid token is made from the token's purpose.
-  ...captured(/^export type Purpose = "context".*/m.exec(source)?.[0] ?? "", /"(\w+)"/g).map((purpose) => `bad-${purpose}`),
+  ...captured(/^export type Purpose = "context".*/m.exec(source)?.[0] ?? "", /"(\w+)"/g).map(
+    (purpose) => `bad-${purpose}`,
+  ),
   ...INDIRECT.filter((slug) => source.includes(`"${slug}"`)),
 ]);
 
