@@ -76,6 +76,8 @@ export class MutantRunner {
         filter: (path) => !/\.(?:d\.ts|map)$/.test(path),
       });
     symlinkSync(join(ROOT, "node_modules"), join(this.#folder, "node_modules"));
+    // Some tests build an earlier release from the history.
+    symlinkSync(join(ROOT, ".git"), join(this.#folder, ".git"));
   }
 
   close(): void {
