@@ -10,9 +10,11 @@ import type { Principal, WriteRule } from "../../security/auth/principal.ts";
 import type { RowKey } from "../../storage/store.ts";
 import type { DatabaseDeps } from "../deps.ts";
 import { STEPS_MAX } from "../schemas/budget.ts";
+import type { MayLack } from "../schemas/record-check.ts";
 import { type Validator, validatorOf } from "../schemas/validator.ts";
 import type { ReadMembers } from "./field-values.ts";
 import { partialDelete, whyNotChanged, whyNotDeleted, whyNotLeft, whyNotSplit } from "./fields.ts";
+import { mayLackAfter } from "./incomplete-maps.ts";
 import { outcomesOf } from "./outcomes.ts";
 
 // The single validation of client writes: the verbs of the caller's rules, their conditions on fields, and the schema. Only the node that
@@ -52,7 +54,8 @@ class RecordJudge implements Judge {
     this.#policy = policy;
   }
 
-  check({ bucket, ops }: Pick<ClientWrite, "bucket" | "ops">, effect: WriteEffect): void {
+  check(request: Pick<ClientWrite, "bucket" | "ops" | "offline">, effect: WriteEffect): void {
+    const { bucket, ops } = request;
     const { before, after, overBudget } = effect;
     // This includes deletes: a delete that passed would be undone by the retry of an earlier write to its key.
     if (overBudget && this.#validate) throw overBudget;
@@ -74,7 +77,8 @@ class RecordJudge implements Judge {
       this.#must(verb, bucket, (rule) => whyNotChanged(rule, before, outcomes, read));
       if (effect.endsSooner) this.#mustDelete(bucket, verb === "create" ? after : before, FOR_EXPIRY);
     }
-    if (this.#validate && after !== before) this.#mustBeValid(this.#validate, effect, outcomes());
+    if (this.#validate && after !== before)
+      this.#mustBeValid(this.#validate, effect, outcomes(), mayLackAfter(request, effect, this.#policy));
     if (effect.lasting) this.#mustLeaveValid(bucket, { before, after: effect.lasting });
   }
 
@@ -131,14 +135,15 @@ class RecordJudge implements Judge {
     throw first ?? this.#caller.lacks(verb, `this key of bucket ${bucket}${why}`, bucket);
   }
 
-  #mustBeValid(validate: Validator, { before, after }: WriteEffect, outcomes: readonly Row[]): void {
+  #mustBeValid(validate: Validator, { before, after }: WriteEffect, outcomes: readonly Row[], mayLack?: MayLack): void {
     const isNew = before.cells.size === 0;
-    const check = (row: Row): void => validate(present(project(row, this.#policy), "the row has values"), isNew);
+    const check = (row: Row, excuse?: MayLack): void =>
+      validate(present(project(row, this.#policy), "the row has values"), isNew, excuse);
     const start = stepsCounted();
     for (const row of outcomes) {
       if (stepsCounted() - start > STEPS_MAX)
         throw new InputError("too-costly", `the record's concurrent values take more than ${STEPS_MAX} steps to check`);
-      check(row);
+      check(row, mayLack);
     }
     if (outcomes[0] === after) return;
     // Siblings stay, and a policy may merge them with the new values. The write is not refused if the record was already invalid.

@@ -8,12 +8,16 @@ import { type Content, contentView, elementView, JSON_TYPE } from "../values/val
 import { TooCostly, withinBudget } from "./budget.ts";
 import { type Check, compileSchema, TOO_COSTLY } from "./compile.ts";
 import { type Boxed, type Key, setJson, setNumber } from "./exact-values.ts";
+import { type FieldPath, missingFieldsIn, REQUIRED_KEYWORD } from "./required-fields.ts";
 import { CHARS_MAX, type Violation } from "./violation.ts";
 
 // Validates a record against a schema, using the JSON that readers of the record would get.
 
-/** Returns null if the record is valid. */
-export type RecordCheck = (shown: Shown) => Violation | null;
+/** Returns null if the record is valid. The required fields of nested maps are checked only with `mayLack`. */
+export type RecordCheck = (shown: Shown, mayLack?: MayLack) => Violation | null;
+
+/** May this required field of a nested map be missing? */
+export type MayLack = (field: FieldPath) => boolean;
 
 const EXEMPT = "keep it under a prefix whose schema is true";
 const DOCUMENT: Violation = { field: "", why: `is a document, whose edits no schema can check: ${EXEMPT}` };
@@ -29,7 +33,8 @@ export function recordCheckOf(text: string): RecordCheck | undefined {
   let check: Check | undefined;
   // Under any other schema, `$file` is a name like any other.
   const asksForFiles = text.includes("$file");
-  return (shown) => {
+  const annotated: unknown = text.includes(REQUIRED_KEYWORD) ? JSON.parse(text) : undefined;
+  return (shown, mayLack) => {
     if (shown.type === "document") return DOCUMENT;
     const box = boxedJsonOf(shown);
     if (!box) return TOO_COSTLY;
@@ -38,8 +43,20 @@ export function recordCheckOf(text: string): RecordCheck | undefined {
     if (shown.type === "register" && isBytes(value, shown)) return whyBytes(shown);
     if (!check) countSetupSteps(STEPS_PER_SCHEMA_CHAR * text.length);
     check ??= compileSchema(text);
-    return check(box) ?? (asksForFiles ? falseFileIn(shown, value) : null);
+    const violation = check(box) ?? (asksForFiles ? falseFileIn(shown, value) : null);
+    return violation ?? (annotated && mayLack ? whyIncomplete(annotated, value, mayLack) : null);
   };
+}
+
+function whyIncomplete(schema: unknown, value: unknown, mayLack: MayLack): Violation | null {
+  for (const field of missingFieldsIn(schema, value))
+    if (!mayLack(field)) return { field: field.join(".").slice(0, CHARS_MAX), why: "is required" };
+  return null;
+}
+
+/** The JSON that a schema sees. Undefined if the record is absent, or too costly to read. */
+export function jsonOfRecord(shown: Shown | null): unknown {
+  return shown ? boxedJsonOf(shown)?.[0] : undefined;
 }
 
 function whyBytes({ contentType, bytes }: Content): Violation {

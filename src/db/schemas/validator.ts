@@ -3,14 +3,14 @@ import { presentSchema, type RecordSchema } from "../../core/metadata/record-sch
 import { type ControlState, placeOfPolicy } from "../../core/metadata/state.ts";
 import { ProblemError } from "../../kernel/problem-error.ts";
 import type { RowKey } from "../../storage/store.ts";
-import { type RecordCheck, recordCheckOf } from "./record-check.ts";
+import { type MayLack, type RecordCheck, recordCheckOf } from "./record-check.ts";
 import { violationText } from "./violation.ts";
 
 // Finds the schema of a key: the one with the longest prefix.
 
 /** Throws a ProblemError `invalid-record`.
  *  @param isNew the write would create the record */
-export type Validator = (shown: Shown, isNew?: boolean) => void;
+export type Validator = (shown: Shown, isNew?: boolean, mayLack?: MayLack) => void;
 
 /** A schema that applies now. */
 export interface ActiveSchema {
@@ -66,8 +66,8 @@ function tableOf(schemas: ReadonlyMap<string, RecordSchema>): ReadonlyMap<string
 }
 
 function refusing(check: RecordCheck, place: string, version: number): Validator {
-  return (shown, isNew) => {
-    const violation = check(shown);
+  return (shown, isNew, mayLack) => {
+    const violation = check(shown, mayLack);
     if (violation === null) return;
     const message = `${violationText(violation, isNew)} (schema ${place}, version ${version})`;
     throw new ProblemError("invalid-record", message, {
