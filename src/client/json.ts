@@ -26,7 +26,7 @@ function isJson(value: unknown): boolean {
 /** Checks the value that a register is set to. Throws if a read would return something else. */
 export function checkValue(value: unknown): void {
   if (value === undefined || typeof value === "function")
-    throw refused(`a register can't hold ${typeof value}: set a value, or null, or delete the record`);
+    throw refused(`a register can't hold ${typeof value}: set a value, or drop() the field, or delete() the record`);
   if (value instanceof Date) throw refused("a register can't hold a Date: set date.toISOString()");
 }
 

@@ -96,7 +96,10 @@ test("what JSON can't hold is refused before anything is sent", async () => {
   for (const value of [...lost, { at: new Date(Number.NaN) }])
     await expect(at.set(value), String(value)).rejects.toMatchObject({ slug: "bad-value", status: 0 });
   const shop = starling.bucket<{ cup: { readonly map: { price: { readonly register: unknown } } } }>("b");
-  await expect(shop.at("cup").edit((it) => it.price.set(undefined))).rejects.toMatchObject({ slug: "bad-value" });
+  await expect(shop.at("cup").edit((it) => it.price.set(undefined))).rejects.toMatchObject({
+    slug: "bad-value",
+    message: expect.stringContaining("drop() the field"),
+  });
   await expect(at.set({ price: Number.NaN })).rejects.toThrow('"price" is NaN');
   await expect(starling.import(['{"bucket":"b"\n', '"key":1}\n{'])).rejects.toThrow("a line at a time");
   expect(asked).toEqual([]);

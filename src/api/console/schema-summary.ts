@@ -1,3 +1,4 @@
+import { FORMAT_KEYWORD } from "../../client/app/configuration.ts";
 import { isObject, type Json, ownField, textOf } from "./json.ts";
 
 // Reads the fields of a JSON Schema for display. This is a summary: it leaves out conditions such as `if` and `not`.
@@ -90,7 +91,8 @@ export function allowedText(root: Json, schema: Json, depth = 0): string {
     return isShown ? [text.replace("#", textOf(bound))] : [];
   });
   // Zod gives a format together with its long pattern.
-  if (keyword("format") !== undefined) notes.unshift(textOf(keyword("format")));
+  const format = keyword("format") ?? keyword(FORMAT_KEYWORD);
+  if (format !== undefined) notes.unshift(textOf(format));
   else if (keyword("pattern") !== undefined) notes.unshift(`matches ${textOf(keyword("pattern"))}`);
   const base = types.length === 0 ? "any type" : choiceText(types, typeText);
   return notes.length === 0 ? base : `${base} (${notes.join(", ")})`;

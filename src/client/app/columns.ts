@@ -2,7 +2,7 @@
 
 import type { Path } from "../places.ts";
 import type { ColumnConfiguration } from "./configuration.ts";
-import { valueSchemaOf } from "./json-schema.ts";
+import { outputSchemaOf } from "./json-schema.ts";
 import { DeclarationError, defaultOf, placeIn, type Shape } from "./shape.ts";
 
 const COLUMN_TYPES: Readonly<Record<string, ColumnConfiguration["type"]>> = {
@@ -85,7 +85,7 @@ function columnName(names: Path): string {
 
 function typeOf(shape: Shape, place: string): NonNullable<ColumnConfiguration["type"]> {
   if (shape.type !== "register") return COLUMN_TYPES[shape.type] ?? "json";
-  const schema = valueSchemaOf(shape.schema, place);
+  const schema = outputSchemaOf(shape.schema, place);
   // A nullable value, or a union of literals.
   const choices = (schema.anyOf ?? [schema]) as readonly { readonly type?: string | readonly string[] }[];
   const [type = "", ...others] = new Set(choices.flatMap(({ type }) => type ?? "").filter((name) => name !== "null"));

@@ -4,6 +4,12 @@
  *  set like an array. Nodes ignore the annotation, but `starling apply` notices when it changes. */
 export const KIND_KEYWORD = "x-starling-kind";
 
+/** The annotation by which a derived schema names the format of a text, for the console. Nodes would enforce `format` itself. */
+export const FORMAT_KEYWORD = "x-starling-format";
+
+/** The annotation that lists the required fields of a nested map. It constrains writes, but makes no stored record invalid. */
+export const REQUIRED_KEYWORD = "x-starling-required";
+
 export interface Configuration {
   readonly buckets?: Readonly<Record<string, BucketConfiguration>>;
   /** The rights of each role, written as for `starling role set`. */

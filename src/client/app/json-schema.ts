@@ -1,17 +1,18 @@
 // Derives from a shape the JSON Schema with which nodes check a record. The schema has the stored names.
 
 import { isObject } from "../places.ts";
-import { KIND_KEYWORD } from "./configuration.ts";
-import type { ValueSchema } from "./kinds.ts";
+import { KIND_KEYWORD, REQUIRED_KEYWORD } from "./configuration.ts";
 import { DeclarationError, defaultOf, isRequired, placeIn, type Shape } from "./shape.ts";
+import { type Conversion, wideningOptions } from "./widening.ts";
+import { checksOf, type ZodPart } from "./zod-parts.ts";
 
 type JsonSchema = Readonly<Record<string, unknown>>;
 
 /** Only the record's own fields are `required`. If a user drops an entry of a nested map while another user edits that entry,
  *  the merged entry is incomplete, and nodes would then refuse every edit of the whole record. */
 export function recordSchemaOf(shape: Shape, place: string): JsonSchema {
-  const required = shape.type === "map" ? shape.fields.filter(isRequired).map(({ stored }) => stored) : [];
-  return { ...jsonSchemaOf(shape, place), ...(required.length > 0 && { required }) };
+  const { [REQUIRED_KEYWORD]: required = [], ...schema } = jsonSchemaOf(shape, place);
+  return (required as readonly string[]).length > 0 ? { ...schema, required } : schema;
 }
 
 function jsonSchemaOf(shape: Shape, place: string): JsonSchema {
@@ -52,19 +53,29 @@ function constraintsOf(shape: Shape, place: string): JsonSchema {
         type: "object",
         additionalProperties: false,
         properties: Object.fromEntries(properties),
+        // Even an empty list is written, so that `starling apply` can tell it from a schema of 0.2.0, which has no list.
+        [REQUIRED_KEYWORD]: shape.fields.filter(isRequired).map(({ stored }) => stored),
       };
     }
   }
 }
 
-/** The schema of Zod's output, because the client stores what Zod has parsed. */
-export function valueSchemaOf(schema: ValueSchema, place: string): JsonSchema {
+/** The schema that nodes check. It accepts each value that the client stores. */
+function valueSchemaOf(schema: ZodPart, place: string): JsonSchema {
+  const parts: ZodPart[] = [];
+  const collect = ({ zodSchema }: Conversion): void => {
+    checkFlags(zodSchema);
+    parts.push(zodSchema);
+  };
+  outputSchemaOf(schema, place, { override: collect });
+  return outputSchemaOf(schema, place, wideningOptions(parts));
+}
+
+/** Zod's own JSON Schema of its output. Throws a DeclarationError if nodes couldn't use it. */
+export function outputSchemaOf(schema: ZodPart, place: string, options: Record<string, unknown> = {}): JsonSchema {
   let derived: JsonSchema;
   try {
-    derived = schema["~standard"].jsonSchema.output({
-      target: "draft-2020-12",
-      libraryOptions: { override: checkFlags },
-    }) as JsonSchema;
+    derived = schema["~standard"].jsonSchema.output({ target: "draft-2020-12", libraryOptions: options }) as JsonSchema;
   } catch (error) {
     throw new DeclarationError(
       place,
@@ -82,16 +93,10 @@ export function valueSchemaOf(schema: ValueSchema, place: string): JsonSchema {
   return inside;
 }
 
-/** Zod calls this for each part of a schema. It would drop the flags, and nodes would refuse what the client accepts. */
-function checkFlags({ zodSchema }: { readonly zodSchema: ZodPart }): void {
-  for (const { _zod } of [zodSchema, ...(zodSchema._zod.def.checks ?? [])])
-    if (/[ims]/.test(_zod.def.pattern?.flags ?? ""))
-      throw new Error(`write ${_zod.def.pattern} without the flags i, m and s`);
-}
-
-/** A schema or a check, as Zod describes it to libraries. */
-interface ZodPart {
-  readonly _zod: { readonly def: { readonly pattern?: RegExp; readonly checks?: readonly ZodPart[] } };
+/** A pattern of JSON Schema has no flags, so nodes would refuse what the client accepts. */
+function checkFlags(part: ZodPart): void {
+  for (const { pattern } of checksOf(part))
+    if (/[ims]/.test(pattern?.flags ?? "")) throw new Error(`write ${pattern} without the flags i, m and s`);
 }
 
 /** The keywords whose values are data, and not schemas. */

@@ -2,7 +2,7 @@
 
 import type { Attachment, Counter, Flag, Hold, Register, SetOf } from "../types.ts";
 
-/** A schema of Zod 4.2 or later. We use only its standard interface (https://standardschema.dev), so this entry imports no validator. */
+/** A schema of Zod 4.7 or later, by its standard interface (https://standardschema.dev), so that this entry imports no validator. */
 export interface ValueSchema<V = unknown> {
   readonly "~standard": {
     readonly validate: (value: unknown) => Validated | Promise<unknown>;
@@ -18,7 +18,13 @@ export interface ValueSchema<V = unknown> {
 
 export interface Validated {
   readonly value?: unknown;
-  readonly issues?: readonly { readonly message: string; readonly path?: readonly unknown[] | undefined }[] | undefined;
+  readonly issues?: readonly Issue[] | undefined;
+}
+
+interface Issue {
+  readonly message: string;
+  readonly path?: readonly unknown[] | undefined;
+  readonly code?: string | undefined;
 }
 
 export interface FileLimits {
@@ -121,15 +127,22 @@ interface SimpleTypes {
  *  concurrent, only the edited fields remain. */
 type AlwaysPresent<F> = { [N in keyof F]: HasDefault<F[N]> extends true ? N : never }[keyof F];
 
+/** `z.coerce.string()` takes any input, also undefined, but has no default. */
+type SuppliesValue<K, Input> = unknown extends Input
+  ? K extends { readonly _zod: { readonly optin: "defaulted" } }
+    ? true
+    : false
+  : undefined extends Input
+    ? true
+    : false;
+
 type HasDefault<K> =
   K extends Renamed<infer Inner>
     ? HasDefault<Inner>
     : K extends ValueSchema<infer V>
       ? undefined extends V
         ? false
-        : undefined extends NonNullable<K["~standard"]["types"]>["input"]
-          ? true
-          : false
+        : SuppliesValue<K, NonNullable<K["~standard"]["types"]>["input"]>
       : K extends { readonly kind: "file" }
         ? false
         : true;

@@ -8,8 +8,10 @@ import type { Codec, Refuse, Versions } from "../codec.ts";
 import type { Op } from "../op.ts";
 import { isObject, memberOf, type Path } from "../places.ts";
 import type { Verb } from "../types.ts";
-import type { Bounds, FileLimits, ValueSchema } from "./kinds.ts";
-import { defaultOf, type Field, isRequired, type Shape, validated } from "./shape.ts";
+import type { Bounds, FileLimits } from "./kinds.ts";
+import { defaultOf, type Field, isRequired, type Shape } from "./shape.ts";
+import { type Fail, storedValue } from "./stored-value.ts";
+import type { ZodPart } from "./zod-parts.ts";
 
 /** The shape of the records under each prefix. No prefix begins with another. */
 export type Shapes = ReadonlyMap<string, Shape>;
@@ -28,9 +30,6 @@ const OPS: Readonly<Record<Shape["type"], readonly (Verb | (string & {}))[]>> = 
   mapOf: MAP_OPS,
   hold: [],
 };
-
-/** Throws an error about the value at `path`, which has the names in code. */
-type Fail = (path: Path, problem: string, slug?: string) => never;
 
 export function codecOf(bucket: string, shapes: Shapes): Codec {
   const shapeAt = (key: string): Shape | undefined => [...shapes].find(([prefix]) => key.startsWith(prefix))?.[1];
@@ -66,17 +65,17 @@ function encodeOp(shape: Shape, op: Op, path: Path, fail: Fail): Op {
       `is declared as a ${shape.type === "mapOf" ? "map" : shape.type}, which has no such operation`,
       "wrong-type",
     );
-  if (shape.type === "register") return { ...op, value: checked(shape.schema, op.value, path, fail) };
+  if (shape.type === "register") return { ...op, value: storedValue(shape.schema, op.value, path, fail) };
   if (shape.type === "bounded counter" && op.op === "bound") return withBounds(shape.bounds, op, path, fail);
   if (shape.type === "file") checkFile(shape.limits, op.op === "attach" ? op : op.value, path, fail);
   if (shape.type === "set" && op.op === "add")
     return {
       ...op,
-      elements: (op.elements as unknown[]).map((element) => checked(shape.element, element, path, fail)),
+      elements: (op.elements as unknown[]).map((element) => storedValue(shape.element, element, path, fail)),
     };
   // An element that is invalid today may have been stored earlier, so its removal must pass.
   if (shape.type === "set" && op.op === "remove")
-    return { ...op, elements: (op.elements as unknown[]).map((one) => storedElement(shape.element, one)) };
+    return { ...op, elements: (op.elements as unknown[]).map((one) => storedElement(shape.element, one, fail)) };
   if (!MAP_OPS.includes(op.op)) return op;
   const inside = [...path, op.field as string];
   const field = fieldOf(shape, "name", op.field as string) ?? fail(inside, "is not declared");
@@ -84,15 +83,12 @@ function encodeOp(shape: Shape, op: Op, path: Path, fail: Fail): Op {
   return { ...op, field: field.stored, ...(ops && { ops }) };
 }
 
-/** Returns the value as Zod has parsed it, for example without the spaces that `trim()` removes. */
-function checked(schema: ValueSchema, given: unknown, path: Path, fail: Fail): unknown {
-  const { value, issues: [issue] = [] } = validated(schema, given);
-  return issue ? fail([...path, ...(issue.path ?? []).map(String)], `is invalid (${issue.message})`) : value;
-}
-
-function storedElement(schema: ValueSchema, given: unknown): unknown {
-  const { value, issues } = validated(schema, given);
-  return issues ? given : value;
+function storedElement(schema: ZodPart, given: unknown, fail: Fail): unknown {
+  try {
+    return storedValue(schema, given, [], fail);
+  } catch {
+    return given;
+  }
 }
 
 function withBounds(bounds: Bounds, op: Op, path: Path, fail: Fail): Op {

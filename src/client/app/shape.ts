@@ -2,20 +2,22 @@
 // derived.
 
 import { isObject } from "../places.ts";
-import type { Bounds, FieldKinds, FileLimits, Kind, Renamed, Validated, ValueSchema } from "./kinds.ts";
+import { defaultJsonOf } from "./defaults.ts";
+import type { Bounds, FieldKinds, FileLimits, Kind, Renamed, ValueSchema } from "./kinds.ts";
+import { isSupported, validated, type ZodPart } from "./zod-parts.ts";
 
 export type Shape =
   | RegisterShape
   | { readonly type: "counter" | "flag" | "hold" }
   | { readonly type: "bounded counter"; readonly bounds: Bounds }
   | { readonly type: "file"; readonly limits: FileLimits }
-  | { readonly type: "set"; readonly element: ValueSchema }
+  | { readonly type: "set"; readonly element: ZodPart }
   | { readonly type: "map"; readonly fields: readonly Field[] }
   | { readonly type: "mapOf"; readonly each: Shape };
 
 export interface RegisterShape {
   readonly type: "register";
-  readonly schema: ValueSchema;
+  readonly schema: ZodPart;
   readonly isRequired: boolean;
   /** The JSON of the default, from which each read makes its own value. */
   readonly defaultJson: string | undefined;
@@ -105,23 +107,12 @@ function checkNames(options: object, names: readonly string[], call: string, pla
 }
 
 function registerOf(schema: ValueSchema, place: string): RegisterShape {
-  if (!isSchema(schema) || !schema["~standard"].jsonSchema)
-    throw new DeclarationError(place, 'expected a schema of Zod 4.2 or later, imported from "zod"');
-  const [absent, again] = [validated(schema, undefined), validated(schema, undefined)];
-  const defaultJson = absent.issues ? undefined : JSON.stringify(absent.value);
-  if (!absent.issues && defaultJson !== JSON.stringify(again.value))
-    throw new DeclarationError(place, "a default is supplied at each read, so it must always be the same value");
-  // Zod doesn't check a default.
-  const [issue] = (defaultJson !== undefined && validated(schema, absent.value).issues) || [];
-  if (issue) throw new DeclarationError(place, `the default ${defaultJson} is invalid: ${issue.message}`);
-  return { type: "register", schema, isRequired: absent.issues !== undefined, defaultJson };
-}
-
-export function validated(schema: ValueSchema, value: unknown): Validated {
-  const result = schema["~standard"].validate(value);
-  if (!(result instanceof Promise)) return result;
-  result.catch(() => {});
-  return { issues: [{ message: "an edit can't wait for an asynchronous check" }] };
+  if (!isSchema(schema) || !isSupported(schema))
+    throw new DeclarationError(place, 'expected a schema of Zod 4.7 or later, imported from "zod"');
+  const defaultJson = defaultJsonOf(schema, (problem) => {
+    throw new DeclarationError(place, problem);
+  });
+  return { type: "register", schema, isRequired: validated(schema, undefined).issues !== undefined, defaultJson };
 }
 
 function isSchema(given: unknown): given is ValueSchema {

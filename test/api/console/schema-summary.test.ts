@@ -27,6 +27,7 @@ test("the schema of a declaration is summarized field by field", () => {
 test.each<[Json, string]>([
   [{ type: "integer", minimum: 1, maximum: Number.MAX_SAFE_INTEGER }, "integer (at least 1)"],
   [{ anyOf: [{ type: "string", format: "email", pattern: "@" }, { type: "null" }] }, "string (email) or null"],
+  [{ type: "string", "x-starling-format": "email", pattern: "@" }, "string (email)"],
   [{ const: null }, "null"],
   [true, "any type"],
 ])("%j allows %s", (schema, text) => {

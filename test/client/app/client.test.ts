@@ -1,5 +1,6 @@
 import { expect, expectTypeOf, test } from "vitest";
-import type { App, DeclaredBucket, RecordOf } from "../../../src/client/app/index.ts";
+import { z } from "zod";
+import { type App, type DeclaredBucket, defineApp, map, type RecordOf } from "../../../src/client/app/index.ts";
 import { connect } from "../../../src/client/index.ts";
 import { openOn } from "../../../src/client/offline/offline.ts";
 import type { Offline } from "../../../src/client/offline/types.ts";
@@ -123,6 +124,32 @@ test.each([
   expect(after.at("order/1").shown).toMatchObject({ value: { ...DEFAULTS, title: "Roof", ...own }, siblings: [] });
   expect(await shop.at("order/1").get()).toMatchObject({ technician: "bob", priority: "low" });
   expect(await shop.at("order/2").get()).toMatchObject({ technician: "eve", priority: "normal" });
+});
+
+test("both clients of an old version keep the members that a new version has added to a value", async () => {
+  const appOf = (line: z.ZodType<{ item: string }>) => {
+    const records = { "order/": map({ lines: z.array(line).default([]) }), "line/": line };
+    return defineApp({ buckets: { shop: { records } } });
+  };
+  const line = z.object({ item: z.string().trim() });
+  const [old, next] = [appOf(line), appOf(line.extend({ note: z.string().optional() }))];
+  const tea = { item: "tea", note: "no sugar" };
+  const kit = await kitOf(next);
+  const [oldShop, nextShop] = [online(kit).bucket(old.buckets.shop), online(kit).bucket(next.buckets.shop)];
+  await nextShop.at("order/1").edit((it) => it.lines.set([tea]));
+  await nextShop.at("line/1").set(tea);
+
+  await oldShop.at("line/1").set({ ...(await oldShop.at("line/1").get()), item: " chai " });
+  expect(await nextShop.at("line/1").get()).toEqual({ ...tea, item: "chai" });
+  const lines = (await oldShop.at("order/1").get())?.lines ?? [];
+  await oldShop.at("order/1").edit((it) => it.lines.set([...lines, { item: " mug " }]));
+  const store = await open(kit, old.buckets.shop);
+  await kit.until(store, () => store.isLoaded);
+  await kit.goOffline(store.copy);
+  const shown = store.at("order/1").shown.value?.lines ?? [];
+  await store.at("order/1").edit((it) => it.lines.set([...shown, { item: "pot" }]));
+  await kit.goOnline(store.copy);
+  expect(await nextShop.at("order/1").get()).toEqual({ lines: [tea, { item: "mug" }, { item: "pot" }] });
 });
 
 test("a conflict of a renamed field has the name in code", async () => {

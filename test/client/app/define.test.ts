@@ -1,6 +1,7 @@
-import { expect, test } from "vitest";
+import { expect, expectTypeOf, test } from "vitest";
 import { z } from "zod";
-import { counter, defineApp, file, hold, map, setOf, storedAs } from "../../../src/client/app/index.ts";
+import type { RecordOf, TableConfiguration } from "../../../src/client/app/index.ts";
+import { counter, defineApp, file, hold, map, mapOf, setOf, storedAs } from "../../../src/client/app/index.ts";
 import { tableRequestSchema } from "../../../src/core/metadata/tables.ts";
 import { V2 } from "./versions.ts";
 
@@ -80,13 +81,60 @@ test("a schema has the stored names, and requires only the fields without a defa
   });
 });
 
-let nextId = 0;
+test("a nested map lists its required fields, also if it has none", () => {
+  const steps = mapOf(map({ text: storedAs("label", z.string()), note: z.string().optional(), tags: map({}) }));
+  const step = { "x-starling-required": ["label"], properties: { tags: { "x-starling-required": [] } } };
+  const records = { "a/": map({ steps }), "b/": steps };
+  expect(defineApp({ buckets: { app: { records } } }).configuration().buckets?.app?.schemas).toMatchObject({
+    "a/": { properties: { steps: { additionalProperties: step } } },
+    "b/": { additionalProperties: step },
+  });
+});
+
+test("an absent field reads as its constant default, and never as a coerced value, in the client and in a table", () => {
+  const fields = {
+    text: z.coerce.string().trim(),
+    isOn: z.coerce.boolean(),
+    count: z.coerce.number().default(1),
+    note: z.preprocess((given) => given || undefined, z.string().default("none")),
+    level: z.int().catch(3),
+    tags: z.array(z.string()).prefault([]),
+  };
+  const app = defineApp({ buckets: { app: { records: { "a/": map(fields) } } } });
+  const defaults = { count: 1, note: "none", level: 3, tags: [] };
+  expect(app.buckets.app.codec.decode("a/1", {})).toEqual(defaults);
+  const { columns } = tableOf(fields) as TableConfiguration;
+  expect(Object.fromEntries(columns.map((column) => [column.name, column.default]))).toEqual(defaults);
+  expect(app.configuration().buckets?.app?.schemas?.["a/"]).not.toHaveProperty("required");
+  type Read = RecordOf<typeof app.buckets.app, "a/">;
+  expectTypeOf<Read["text"]>().toEqualTypeOf<string | undefined>();
+  expectTypeOf<Read["count"]>().toEqualTypeOf<number>();
+});
+
+/** A clock that doesn't advance between two calls. */
+const now = (): number => 1_700_000_000;
+
+test.each([
+  z.int().default(now),
+  z.int().prefault(now).optional(),
+  z.int().catch(now),
+  z.union([z.string(), z.lazy(() => z.int().default(now))]),
+  z.preprocess((given) => given ?? now(), z.int()),
+  z.int().default(0).transform(now).pipe(z.int()),
+  z.int().prefault(0).overwrite(now),
+])("a default that a function computes is refused, although it seems constant (%#)", (at) => {
+  expect(() => defineApp({ buckets: { app: { records: { "a/": map({ at }) } } } })).toThrow(
+    '["a/"].at: a default is supplied at each read',
+  );
+});
+
+const ofOldZod = { "~standard": z.string()["~standard"], _zod: { version: { major: 4, minor: 6 } } };
 
 test.each([
   [{ "a/": { title: z.string() } }, '["a/"]: to declare fields, wrap them in map'],
   [{ "a/": map({ n: counter as never }) }, '["a/"].n: this is a function'],
   [{ "a/": map({ at: z.date() }) }, '["a/"].at: a record holds JSON'],
-  [{ "a/": map({ id: z.number().default(() => nextId++) }) }, '["a/"].id: a default is supplied at each read'],
+  [{ "a/": ofOldZod }, '["a/"]: expected a schema of Zod 4.7 or later'],
   [{ "a/": map({ n: z.number().min(1).default(0) }) }, '["a/"].n: the default 0 is invalid'],
   [{ "a/": map({ v: z.object({ n: z.number().default(0) }) }) }, '["a/"].v: a default inside a JSON value'],
   [{ "a/": map({ v: z.array(z.string().regex(/^a$/i)) }) }, "write /^a$/i without the flags"],
