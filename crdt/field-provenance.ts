@@ -8,7 +8,8 @@ import { readPath, writePath } from "./path.ts";
 // Field-level provenance of JSON values, and its encoding.
 
 /** Says which write changed which fields of a JSON object. With a trace, concurrent values can be merged field by
- *  field, even if the log was truncated. Only registers in buckets with such a policy have a trace. */
+ *  field, even if the log was truncated. Only the results of merge patches have a trace, and registers in buckets with
+ *  such a policy. */
 export interface Trace {
   /** What this value changed in the value that it replaced: the paths of members, including removed ones. Sorted. */
   readonly own: readonly (readonly string[])[];

@@ -124,7 +124,7 @@ export {
   seesProgress,
   type TableStatus,
 } from "./sql/api.ts";
-export { etag, matchesView, parseTags, type ViewName, whyTooWeak } from "./tokens/etag.ts";
+export { etag, listsAllValues, matchesView, parseTags, type ViewName, whyTooWeak } from "./tokens/etag.ts";
 export { stamped, stampOf } from "./tokens/follower-sessions.ts";
 export { joinSeen } from "./tokens/join-seen.ts";
 export { MAX_TOKEN_CHARS } from "./tokens/signer.ts";

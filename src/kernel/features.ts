@@ -23,6 +23,9 @@ export const FEATURES = {
   backupsWithoutSecrets: 7,
   /** The [last issuer](docs/build/users.md) stays even if two nodes remove the last two issuers at the same time. */
   lastIssuer: 7,
+  /** Concurrent [merge patches](docs/concepts/types.md#merge-patches) of different members give both changes. Below this
+   *  level, they are a conflict. */
+  mergedPatches: 7,
 } as const;
 
 export type Feature = keyof typeof FEATURES;

@@ -52,8 +52,8 @@ export function withTraces(
   const removed = new Set(removes.map(dotKey));
   return adds.map((add) => {
     const { path, content } = add;
-    if (content.kind !== "register" || hasAllStepsInTrace(content)) return add;
-    const before = [...row.cells.values()].filter((cell) => samePath(cell.path, path) && isRegister(cell));
+    if (content.kind !== "register" || content.isPatch || hasAllStepsInTrace(content)) return add;
+    const before = registersAt(row, path);
     const replaced = writer?.replaced?.filter((value) => samePath(value.path, path)) ?? [];
     if (before.length + replaced.length === 0) return add;
     const sawTheseValues =
@@ -63,6 +63,24 @@ export function withTraces(
       ? traceOf(before, jsonOf(content))
       : writer && traceOfDevice(before, path, writer, replaced);
     return trace ? { path, content: { ...content, trace } } : add;
+  });
+}
+
+/** Returns the values that a merge patch adds. Those at the paths `patched` get a trace, and are marked as patches, if they
+ *  replace all values at their path. Otherwise the trace would claim that the writer has seen a value that it hasn't. */
+export function withPatchTraces(
+  row: Row,
+  { adds, removes }: { adds: readonly Add[]; removes: readonly Dot[] },
+  patched: readonly Path[],
+): Add[] {
+  const removed = new Set(removes.map(dotKey));
+  const places = new Set(patched.map((path) => JSON.stringify(path)));
+  return adds.map((add) => {
+    const { path, content } = add;
+    if (content.kind !== "register" || !places.has(JSON.stringify(path))) return add;
+    const before = registersAt(row, path);
+    const trace = before.every(({ dot }) => removed.has(dotKey(dot))) && traceOf(before, jsonOf(content), true);
+    return trace ? { path, content: { ...content, trace, isPatch: true } } : add;
   });
 }
 
@@ -84,15 +102,15 @@ export function traceOfRepeat(cell: Cell): Trace {
   return { own: [], before: stepsOf(syntheticSteps, []) };
 }
 
-function isRegister({ content }: Cell): boolean {
-  return content.kind === "register";
+function registersAt(row: Row, path: Path): Cell[] {
+  return [...row.cells.values()].filter((cell) => cell.content.kind === "register" && samePath(cell.path, path));
 }
 
-function traceOf(before: readonly Cell[], next: string | null): Trace | null {
-  const merged = mergeJson(before);
+function traceOf(before: readonly Cell[], next: string | null, isPatch = false): Trace | null {
+  const merged = before.length > 0 ? mergeJson(before) : { json: undefined, contested: [] };
   if (merged === null || next === null) return null;
   const changed: Path[] = [...merged.contested];
-  if (!findChanges([], merged.json, next, changed)) return null;
+  if (!findChanges([], merged.json, next, { changed, isPatch })) return null;
   const own = topmost(changed);
   return bounded(own, stepsOf(before.flatMap(allSteps), own));
 }
@@ -160,14 +178,27 @@ function isBelow(path: Path, others: readonly Path[]): boolean {
   return others.some((other) => startsWith(path, other));
 }
 
-/** Appends the changed paths to `changed`. Returns false if there are too many. */
-function findChanges(path: Path, before: string | undefined, after: string | undefined, changed: Path[]): boolean {
+interface Changes {
+  readonly changed: Path[];
+  /** A patch that creates an object changes only the members that it names. */
+  readonly isPatch: boolean;
+}
+
+/** What an object is compared with if a patch has created it. An empty object gets a change of a member without a name, so
+ *  that it wins against the object's absence, but against no member that another patch has added. */
+function membersBeforeCreation(now: ReadonlyMap<string, string>): ReadonlyMap<string, string> {
+  return new Map(now.size === 0 ? [["", "null"]] : []);
+}
+
+/** Appends the changed paths to `changes`. Returns false if there are too many. */
+function findChanges(path: Path, before: string | undefined, after: string | undefined, changes: Changes): boolean {
   if (before === after) return true;
-  const old = before === undefined ? null : membersOf(before);
   const now = after === undefined ? null : membersOf(after);
-  if (old === null || now === null || path.length === MAX_DEPTH) return changed.push(path) <= PATHS_MAX;
+  const stored = before === undefined ? null : membersOf(before);
+  const old = stored ?? (changes.isPatch && now ? membersBeforeCreation(now) : null);
+  if (old === null || now === null || path.length === MAX_DEPTH) return changes.changed.push(path) <= PATHS_MAX;
   for (const name of new Set([...old.keys(), ...now.keys()]))
-    if (!findChanges([...path, name], old.get(name), now.get(name), changed)) return false;
+    if (!findChanges([...path, name], old.get(name), now.get(name), changes)) return false;
   return true;
 }
 

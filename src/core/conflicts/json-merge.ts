@@ -18,8 +18,9 @@ const SIDES_MAX = 16;
 const CHARS_MAX = 2 ** 21;
 export const CONTESTED_MAX = 100;
 
-/** Returns null if not all values are JSON, or if they are too many or too long. */
-export function mergeJson(cells: readonly Cell[]): Merged | null {
+/** Returns null if not all values are JSON, or if they are too many or too long.
+ *  @param preferred wins the contested fields that it has changed, in place of the latest value */
+export function mergeJson(cells: readonly Cell[], preferred?: Cell): Merged | null {
   if (cells.length > SIDES_MAX) return null;
   const sides: Side[] = [];
   let chars = 0;
@@ -27,7 +28,8 @@ export function mergeJson(cells: readonly Cell[]): Merged | null {
     const text = jsonOf(contentOf(cell));
     if (text === null) return null;
     chars += text.length;
-    sides.push({ cell, text, writes: fieldWritesOf(cell), above: [], knows: knownTo(cell) });
+    const isPreferred = cell === preferred;
+    sides.push({ cell, isPreferred, text, writes: fieldWritesOf(cell), above: [], knows: knownTo(cell) });
   }
   if (chars > CHARS_MAX) return null;
   const contested: (readonly string[])[] = [];
@@ -38,6 +40,7 @@ export function mergeJson(cells: readonly Cell[]): Merged | null {
 /** One sibling's view of a field. */
 interface Side {
   readonly cell: Cell;
+  readonly isPreferred: boolean;
   /** Undefined if the sibling doesn't have the field. */
   readonly text: string | undefined;
   readonly writes: FieldWrites | undefined;
@@ -107,7 +110,7 @@ function mergeAt(
   if (path.length < MAX_DEPTH && objects.every((members) => members !== null))
     return mergeMembers(path, inOrder, objects, contested);
   if (contested.length < CONTESTED_MAX) contested.push(path);
-  return inOrder[0]?.text;
+  return (inOrder.find(({ isPreferred }) => isPreferred) ?? inOrder[0])?.text;
 }
 
 function areAlike(sides: readonly Side[]): boolean {

@@ -1,3 +1,4 @@
+import { withMergedPatches } from "./concurrent-patches.ts";
 import type { Bounded, Cell, DocumentContent, ElementValue, Row, SlotType, TypeName } from "../../../crdt/index.ts";
 import {
   bounded,
@@ -45,9 +46,10 @@ export function cellsOf(row: Row): readonly Cell[] {
   return joinedCells([...row.cells.values()]);
 }
 
-/** Joins the two types of a Redis number, and of a bounded counter with plain counts. Returns its argument if there are none. */
+/** Joins concurrent patches, the two types of a Redis number, and a bounded counter with plain counts. Returns its argument
+ *  if there are none. */
 export function joinedCells(stored: readonly Cell[]): readonly Cell[] {
-  const cells = cellsAsRead(stored);
+  const cells = withMergedPatches(cellsAsRead(stored));
   const counts = plainCountsAmong(cells);
   if (counts.length === 0) return cells;
   const inStock = new Set(counts);

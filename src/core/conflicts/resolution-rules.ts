@@ -46,6 +46,13 @@ export function showRegister(cells: readonly Cell[], policy: Policy): ShownRegis
   return valueIn("choose" in rule ? rule.choose(cells) : leading(cells, policy));
 }
 
+/** True if the policy joins these registers into one value, without choosing among their parts. */
+export function mergesAll(cells: readonly Cell[], policy: Policy): boolean {
+  const rule = RULES[policy.name];
+  const joined = "join" in rule ? rule.join(cells) : null;
+  return joined !== null && !joined.contested;
+}
+
 /** Ranks after all regions that an order can list. */
 const UNRANKED = 1_000;
 

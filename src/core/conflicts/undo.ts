@@ -1,3 +1,4 @@
+import { asOverwrite, withMergedPatches } from "./concurrent-patches.ts";
 import type { BackOp, Cell, Content, SlotType } from "../../../crdt/index.ts";
 import { bounded, comparePaths, countedAgain, register, slotTypeOf, startsWith } from "../../../crdt/index.ts";
 import { InputError } from "../../kernel/assert.ts";
@@ -16,7 +17,7 @@ export const UNDOES = "undoes ";
  *  @param policy if given, it ranks and merges the registers as it did before they were removed */
 export function bringBack(lost: readonly Cell[], policy?: Policy): BackOp[] {
   const slots = new Map<string, { readonly path: readonly string[]; readonly type: SlotType; cells: Cell[] }>();
-  for (const cell of lost) {
+  for (const cell of withMergedPatches(lost).map(withoutPatch)) {
     const type = slotTypeOf(cell.content);
     const name = JSON.stringify([type, cell.path]);
     const slot = slots.get(name) ?? { path: cell.path, type, cells: [] };
@@ -32,6 +33,11 @@ export function bringBack(lost: readonly Cell[], policy?: Policy): BackOp[] {
       path,
       back: ranking && type === "register" ? rankedAsBefore(cells, ranking) : contentsOf(type, cells),
     }));
+}
+
+/** A restored value gets a new dot, by which it would seem to have seen the patches that came after it. */
+function withoutPatch(cell: Cell): Cell {
+  return cell.content.kind === "register" ? { ...cell, content: asOverwrite(cell.content) } : cell;
 }
 
 /** True if two slots have one path, or one lies inside another. */

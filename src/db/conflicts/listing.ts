@@ -251,7 +251,7 @@ export async function getConflict(local: LocalShard, context: Context, id: strin
   }
   const outdated = recordView.conflict === id ? undefined : id;
   const summary = summaryView(local, row, recordView, await openedMsOf(local, row), places);
-  return { ...summary, outdated, context: recordView.context };
+  return { ...summary, outdated, context: recordView.contextOfAll };
 }
 
 async function openedMsOf(local: LocalShard, { bucket, key }: RowKey): Promise<number> {

@@ -61,7 +61,7 @@ export function ackOf(
     etag: tokens?.tag ? etag(tokens.tag, "value") : null,
     // After a removal, the context names the removal itself. If a write with this context reaches a node that has not received the
     // removal, that node knows that the write came later.
-    context: tokens ? tokens.context : local.tokens.contexts.ofDots(key, result.dots),
+    context: tokens ? tokens.context : local.tokens.contexts.ofAbsence(key, result.dots),
     value,
     session: sessionAfter(local, before, [{ partition: result.partition, vector: result.vector }]),
     dependsOnSession: before.length > 0,
@@ -116,7 +116,8 @@ export function tokensOfWriter(
   { result, seen = "blind" }: Written,
 ): { readonly context: string | null; readonly tag: string | null } {
   const known = seen === "blind" ? null : knownCells(result, seen);
-  if (known === null || known.size === result.row.cells.size) return { context: view.context, tag: view.revisedTag };
+  if (known === null) return { context: view.context, tag: view.revisedTag };
+  if (known.size === result.row.cells.size) return { context: view.contextOfAll, tag: view.revisedTag };
   return { context: local.tokens.contexts.ofCells(key, { ...EMPTY_ROW, cells: known }), tag: null };
 }
 

@@ -1,3 +1,4 @@
+import { basisOf, seenAfter } from "./read-basis.ts";
 import type { Op } from "../../../crdt/index.ts";
 import type { Shown } from "../../core/conflicts/projection.ts";
 import { InputError, present } from "../../kernel/assert.ts";
@@ -293,7 +294,8 @@ function requestOf(local: LocalShard, context: Context, item: Exclude<BatchItem,
   const ops = withoutUndone(opsOf(local, item), seen);
   const guard = ops.length === 0 && life.life !== undefined ? ttlOnlyGuard(item, conditions) : conditions;
   const retry = retryOf(local, context);
-  const base = { bucket, key, seen, author: caller.name, requestId, ops, ...life, ...(retry && { retry }) };
+  const basis = basisOf({ seen, ifMatch: item.ifMatch, life: life.life });
+  const base = { bucket, key, seen, author: caller.name, requestId, ops, ...life, ...basis, ...(retry && { retry }) };
   const judge = judgeOf(local, caller, item);
   return { ...base, ...(reason !== undefined && { reason }), ...(guard && { guard }), ...(judge && { judge }) };
 }
@@ -379,7 +381,8 @@ class ResultBuilder {
     return this.#read(item).catch(problemResult);
   }
 
-  #written(item: BatchItem, result: WriteResult, { seen }: ClientWrite): ItemResult {
+  #written(item: BatchItem, result: WriteResult, request: ClientWrite): ItemResult {
+    const seen = seenAfter(request, result);
     this.seen.push({ partition: result.partition, vector: result.vector });
     const view = this.#local.writtenViewOf(item, result);
     const isShown = item.action === "ops" && !this.#isMinimal && !this.#isFull;

@@ -1,7 +1,7 @@
+import { hiddenIn } from "../../core/conflicts/hidden-values.ts";
 import type { DotKey, Op, Row } from "../../../crdt/index.ts";
-import { dotKey, samePath } from "../../../crdt/index.ts";
-import { type Conflict, conflictsOf } from "../../core/conflicts/conflict.ts";
-import { latest } from "../../core/conflicts/orderings.ts";
+import { samePath } from "../../../crdt/index.ts";
+import { conflictsOf } from "../../core/conflicts/conflict.ts";
 import type { Policy } from "../../core/conflicts/policy.ts";
 import { project, type Shown } from "../../core/conflicts/projection.ts";
 import { InputError } from "../../kernel/assert.ts";
@@ -23,17 +23,20 @@ export function mergePatchOps(row: Row, patch: unknown, policy: Policy, opsMax: 
   const ops = opsOf(shown, patch, merges);
   return {
     ops,
+    merges,
     hasOwnValues: (shown !== null && shown.type !== "map") || !isFlat(patch),
     unseen: new Set(
       conflictsOf(row, policy)
         .filter(({ path }) => merges.some((at) => samePath(at, path)))
-        .flatMap(hiddenDots),
+        .flatMap((conflict) => hiddenIn(conflict, policy)),
     ),
   };
 }
 
 export interface Patched {
   readonly ops: Op[];
+  /** The paths of the JSON values that the patch is merged into. Such a value may be absent. */
+  readonly merges: readonly (readonly string[])[];
   /** False if the operations follow from the patch alone, so that every node that has a map there makes the same ones. */
   readonly hasOwnValues: boolean;
   /** The dots of the siblings of the values that the patch was merged into. The patch doesn't apply to these siblings, so they stay. */
@@ -43,14 +46,6 @@ export interface Patched {
 /** A nested object is merged into what the node has. All other members replace or remove their field. */
 function isFlat(patch: unknown): boolean {
   return isObject(patch) && !Object.values(patch).some(isObject);
-}
-
-function hiddenDots({ cells, siblings, shown, contested }: Conflict): DotKey[] {
-  // The shown value contains all of them, except for fields where one value had to be chosen.
-  if (shown === null)
-    return contested ? cells.filter((cell) => cell !== latest(cells)).map(({ dot }) => dotKey(dot)) : [];
-  const merged = siblings.find((sibling) => sibling.cells.includes(shown))?.cells ?? [shown];
-  return cells.filter((cell) => !merged.includes(cell)).map(({ dot }) => dotKey(dot));
 }
 
 /** @param merges receives the places of values that the patch changes only in part */
@@ -99,7 +94,7 @@ function fieldOps(
     if (value === null) return [{ path: at, removeAll: true }];
     if (isObject(value) && inside?.type === "map") return fieldOps(inside.fields, value, at, merges);
     const json = jsonOf(inside);
-    if (isObject(value) && json) merges.push(at);
+    if (isObject(value) && (json || !inside)) merges.push(at);
     const next = isObject(value) ? keepingFile(inside, merged(json && parseToStore(json.bytes), value)) : value;
     return [{ path: at, slot: { op: "assign", ...contentFrom(next, JSON_TYPE) } }];
   });

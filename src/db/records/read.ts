@@ -77,12 +77,12 @@ export function readOf(
 export async function absenceOf(local: LocalShard, key: RowKey): Promise<Absence> {
   const { replica, tokens } = local;
   const deletion = await replica.deletion(key);
-  if (!deletion) return { context: tokens.contexts.ofDots(key, []), deletion: null };
+  if (!deletion) return { context: tokens.contexts.ofAbsence(key, []), deletion: null };
   const { author, node, atMs, reason, entry } = deletion;
   const dot = { actor: entry.actor, seq: lastSeq(entry) };
   const isHidden = replica.historyFloors.hidesWrite(key.bucket, partitionOfKey(local, key), dot);
   return {
-    context: tokens.contexts.ofDots(key, [dot]),
+    context: tokens.contexts.ofAbsence(key, [dot]),
     deletion: isHidden ? null : { by: author, node, at: rfc3339(atMs), reason },
   };
 }

@@ -1,3 +1,4 @@
+import { basisOf } from "./read-basis.ts";
 import { InputError, present } from "../../kernel/assert.ts";
 import { type ClientWrite, RefusedItem, type WriteResult } from "../../replica/api.ts";
 import { durableText } from "../consistency/durability.ts";
@@ -61,7 +62,10 @@ export async function runSeenBatch(
   // Every node that receives the batch must compute the same hash, so that doesn't cover what this node has resolved.
   const asSent = blind.map((request, at) => ({ ...request, ops: withoutUndone(request.ops, seenAt(at)) }));
   const keys = local.idempotency.keysOf(context, context.caller.name, asSent);
-  const requests = asSent.map((request, at) => ({ ...request, seen: seenExactly(claim, resolved, seenAt(at)) }));
+  const requests = asSent.map((request, at) => {
+    const seen = seenExactly(claim, resolved, seenAt(at));
+    return { ...request, seen, ...basisOf({ seen, ifMatch: undefined, life: request.life }) };
+  });
   const results = await writeAll(local, context, batch, withIdempotencyKeys(requests, keys));
   const waits = await untilDurable(local, awaited, items, results);
   const views = results.map((result, at): View => {

@@ -92,7 +92,7 @@ export function recordView(local: LocalShard, key: RowKey, row: Row, view: Recor
     expires: view.valueExpires,
     conflict: view.conflict,
     siblings: recordSiblings(local, row, view),
-    context: view.context,
+    context: view.contextOfAll,
   };
 }
 

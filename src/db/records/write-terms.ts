@@ -1,3 +1,4 @@
+import { basisOf, type ReadBasis } from "./read-basis.ts";
 import type { IdempotencyKey, Op, Row } from "../../../crdt/index.ts";
 import { InputError } from "../../kernel/assert.ts";
 import type { ClientWrite, PartitionSeen } from "../../replica/api.ts";
@@ -34,6 +35,7 @@ export interface WriteTerms {
   readonly author: string;
   readonly requestId: string;
   readonly seen: ClientWrite["seen"];
+  readonly basis: ReadBasis | undefined;
   readonly reason: string | undefined;
   readonly guard: ClientWrite["guard"];
   readonly judge: ClientWrite["judge"];
@@ -62,6 +64,7 @@ export function termsOf(local: LocalShard, context: Context, options: WriteOptio
     author: caller.name,
     requestId,
     seen,
+    basis: basisOf({ seen, ifMatch, life }),
     reason,
     guard,
     judge,
@@ -99,17 +102,18 @@ export function requestOf(
   terms: WriteTerms,
   idempotencyKey?: IdempotencyKey,
 ): ClientWrite {
-  const { author, requestId, seen, reason, guard, judge, life, retry } = terms;
+  const { author, requestId, seen, basis, reason, guard, judge, life, retry } = terms;
   const { bucket, key: name } = key;
   // Most requests are literals: an object that a spread has made slows down each function that reads it.
   const plain = idempotencyKey
     ? { bucket, key: name, ops, seen, author, requestId, idempotencyKey }
     : { bucket, key: name, ops, seen, author, requestId };
-  const isPlain = reason === undefined && !guard && life === undefined && !retry;
+  const isPlain = reason === undefined && !guard && life === undefined && !retry && !basis;
   if (isPlain && !judge) return plain;
   if (isPlain && judge && !idempotencyKey) return { bucket, key: name, ops, seen, author, requestId, judge };
   return {
     ...plain,
+    ...basis,
     ...(judge && { judge }),
     ...(reason !== undefined && { reason }),
     ...(guard && { guard }),

@@ -1,3 +1,6 @@
+import { asReadPlainly } from "../../core/conflicts/hidden-values.ts";
+import { seenAfter } from "./read-basis.ts";
+import { hasFeature } from "../../kernel/features.ts";
 import type { DotKey, Op, Row } from "../../../crdt/index.ts";
 import { InputError } from "../../kernel/assert.ts";
 import { failedWith, type Span } from "../../kernel/span.ts";
@@ -110,8 +113,11 @@ function endWithError(span: Span): (error: unknown) => never {
 function ackFor({ local, write, terms }: Writing<unknown>, result: WriteResult): Ack {
   const view = local.writtenViewOf(write, result);
   const value = write.returnsValue && view ? view.representation : null;
-  // A writer who is shown the value has seen all of it.
-  return ackOf(local, write, { result, recordView: view, seen: value ? "blind" : terms.seen }, terms, value);
+  const { change } = write;
+  const { basis } = terms;
+  const seen = basis && !("mergePatch" in change) ? seenAfter({ ...basis, seen: terms.seen, ops: change }, result) : terms.seen;
+  // A writer who is shown the value has seen as much as a reader.
+  return ackOf(local, write, { result, recordView: view, seen: value ? "blind" : seen }, terms, value);
 }
 
 // ---- merge patches
@@ -145,16 +151,21 @@ async function patchOnce(
   for (let attempt = 0; attempt < PATCH_TRIES; attempt++) {
     const { row } = await local.replica.read(key);
     const policy = local.policies.of(key.bucket, key.key);
-    const { ops, unseen, hasOwnValues } = mergePatchOps(row, patch, policy, local.config.limits.opsPerRequest);
+    const { ops, merges, unseen, hasOwnValues } = mergePatchOps(row, patch, policy, local.config.limits.opsPerRequest);
     const guard = (now: Row, alike?: Iterable<Row>): void => {
       if (!sameDots(row, now)) throw new RowChanged();
       terms.guard?.(now, alike);
     };
     try {
-      const seen = terms.seen === "blind" && unseen.size > 0 ? allBut(row, unseen) : terms.seen;
+      const read = terms.basis?.keepsHidden ? asReadPlainly(row, policy) : row;
+      const seen = terms.seen === "blind" && unseen.size > 0 ? allBut(read, unseen) : terms.seen;
       const life = terms.life === undefined ? "kept" : terms.life;
       // A patch of a register writes the whole value, but is an operation on the record, also if it has a TTL.
-      const request: ClientWrite = { ...requestOf(key, ops, { ...terms, seen, guard, life }), continuesRecord: true };
+      const request: ClientWrite = {
+        ...requestOf(key, ops, { ...terms, seen, guard, life }),
+        continuesRecord: true,
+        ...(merges.length > 0 && hasFeature(local.plane.state, "mergedPatches") && { patched: merges }),
+      };
       return await writeForClient(
         local,
         context,

@@ -49,6 +49,8 @@ const DOTS_OF_HOME = 4;
 const SUMMARY = 5;
 /** Like NAMED, with a digest in place of the sums of earlier runs. */
 const COMPACT_NAMES = 6;
+/** Like DOTS, for a reader that found no record. 0.2.0 reads it as DOTS. */
+const NO_RECORD = 7;
 
 const NO_IDS: readonly number[] = [];
 
@@ -60,8 +62,11 @@ export type CausalContext =
       readonly ids?: readonly number[];
       readonly abridged?: Abridged;
       readonly unnamed?: Unnamed;
+      readonly sawNoRecord?: true;
     }
   | { readonly vector: VersionVector; readonly abridged?: Abridged };
+
+type ListedContext = Extract<CausalContext, { readonly dots: unknown }>;
 
 export interface ContextParts {
   readonly sha256: Sha256;
@@ -151,6 +156,11 @@ export class ContextTokens {
     return this.#withHomePrefix(this.#listed(key, (out) => writeDots(out, dots)));
   }
 
+  /** A token for a client that found no record. `dots` are those of the write that removed it, if that is known. */
+  ofAbsence(key: RowKey, dots: readonly Dot[]): string | null {
+    return this.#withHomePrefix(this.#listed(key, (out) => writeDots(out, dots), NO_RECORD));
+  }
+
   #listed(key: RowKey, write: (out: Writer) => void, kind = DOTS): string | null {
     const listed = this.#signer.draft(contextScope(key));
     write(listed.out.u8(VERSION).u8(kind));
@@ -175,7 +185,7 @@ export class ContextTokens {
     }
     const input = this.#signer.open(contextScope(key), text, MAX_TOKEN_CHARS);
     const kind = input.u8();
-    if (!isOfHome && kind !== DOTS && kind !== NAMED) throw new InputError("bad-context", OTHER_HOME);
+    if (!isOfHome && kind !== DOTS && kind !== NAMED && kind !== NO_RECORD) throw new InputError("bad-context", OTHER_HOME);
     if (kind === VECTOR) return { vector: VersionVector.read(input), abridged: {} };
     if (kind === SUMMARY)
       return { vector: readContextSummary(input, present(this.#summaries, "a replica has summaries")), abridged: {} };
@@ -186,10 +196,11 @@ export class ContextTokens {
     if (named && digest !== undefined)
       return { dots, ids: named.ids, abridged: { compact: { latest: named.counters, digest } } };
     if (kind === DOTS_OF_HOME) return { ...this.#byDots(dots), abridged: {} };
-    return isOfHome ? this.#byDots(dots, named) : byIds(dots, named);
+    const context = isOfHome ? this.#byDots(dots, named) : byIds(dots, named);
+    return kind === NO_RECORD ? { ...context, sawNoRecord: true } : context;
   }
 
-  #byDots(dots: readonly Dot[], named?: ReturnType<typeof readNames>): CausalContext {
+  #byDots(dots: readonly Dot[], named?: ReturnType<typeof readNames>): ListedContext {
     if (named) return { dots, names: named.counters, ids: named.ids };
     return { dots, ids: NO_IDS };
   }
@@ -212,7 +223,7 @@ function fingerprintedToken(row: Row, fingerprint: string): string | null {
 }
 
 /** The context for the time after a move, which has given all values new dots. */
-function byIds(dots: readonly Dot[], named?: ReturnType<typeof readNames>): CausalContext {
+function byIds(dots: readonly Dot[], named?: ReturnType<typeof readNames>): ListedContext {
   const { counters = NO_NAMES, ids = [] } = named ?? {};
   const values = [...dots.map(idOfDot), ...ids].map((id) => [id, id] as const);
   return { dots: [], names: { ...counters, ids: [...counters.ids, ...values] } };

@@ -116,6 +116,16 @@ export function matchesRecord(tags: TagList, tag: string | null, comparison: "st
   return tags.some(({ isWeak, opaque }) => !(isWeak && comparison === "strong") && isSameRecord(opaque, tag));
 }
 
+/** True for a view that lists the concurrent values beside the winner. */
+export function listsAllValues(view: string): boolean {
+  return view === "record" || view === "siblings";
+}
+
+/** True if each tag is of such a view. */
+export function showsAllValues(tags: Exclude<TagList, "*">): boolean {
+  return tags.every(({ opaque }) => listsAllValues(opaque.slice(opaque.lastIndexOf("-") + 1)));
+}
+
 /** True if the list names exactly this view of the record; the response is then a 304. */
 export function matchesView(tags: TagList, tag: string, view: ViewName): boolean {
   if (tags === "*") return true;

@@ -1,3 +1,4 @@
+import { asReadPlainly } from "../../core/conflicts/hidden-values.ts";
 import type { Digest, DocumentContent, Phase, Row, VersionVector } from "../../../crdt/index.ts";
 import { hashKey, rowDigest } from "../../../crdt/index.ts";
 import { type Conflict, conflictId, conflictsOf } from "../../core/conflicts/conflict.ts";
@@ -164,8 +165,15 @@ export class RecordView {
     return this.#found.keyHash ?? hashKey(sha256, salt, this.#key.bucket, this.#key.key);
   }
 
-  /** The `Starling-Context` header; null if it would be too large. */
+  /** The `Starling-Context` of a response with the current value. It doesn't name the concurrent values that lose against
+   *  that value. Null if it would be too large. */
   get context(): string | null {
+    const read = asReadPlainly(this.row, this.policy, this.conflicts);
+    return read === this.row ? this.contextOfAll : this.#parts.tokens.contexts.ofCells(this.#key, read);
+  }
+
+  /** The `Starling-Context` of a response with all concurrent values; null if it would be too large. */
+  get contextOfAll(): string | null {
     if (this.#context !== undefined) return this.#context;
     const { row, partition, contextVector: vector } = this.#found;
     const read = vector && partition !== undefined ? { partition, vector } : undefined;

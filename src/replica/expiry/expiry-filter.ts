@@ -117,7 +117,7 @@ export class ExpiryFilter {
     const sure = (): SureTimes => this.horizonAt(request, nowMs);
     const ttlMs = this.#owners.ttls.get(bucket);
     if (life === undefined || life === "kept") {
-      const continuesRecord = settles || life === "kept";
+      const continuesRecord = settles || life === "kept" || request.continuesRecord === true;
       const ttlOptions = { nowMs, sure, continuesRecord, repeats };
       return ttlMs === undefined ? ttlOptions : { nowMs, sure, continuesRecord, repeats, firstEndMs: nowMs + ttlMs };
     }

@@ -57,6 +57,10 @@ export interface ClientWrite extends IdempotentWrite, Authorship {
     | ({ readonly dots: readonly Dot[] } & SeenNames)
     | ({ readonly vector: VersionVector } & SeenNames)
     | { readonly dots: readonly Dot[]; readonly vector: VersionVector; readonly unnamed?: Unnamed };
+  /** For a blind write: it leaves the concurrent values that a plain read doesn't show. */
+  readonly keepsHidden?: true;
+  /** The paths of the JSON values that a merge patch changes in part (core/conflicts/concurrent-patches.ts). */
+  readonly patched?: readonly (readonly string[])[];
   /** The write is an edit of a device, which names the values that it removes. */
   readonly named?: NamedWrite;
   /** By the names of escrow shares, the version of the last count that the writer saw (escrow/moved-shares.ts). */
@@ -128,6 +132,8 @@ export interface SeenNames {
   readonly ids?: readonly ValueId[];
   readonly abridged?: Abridged;
   readonly unnamed?: Unnamed;
+  /** The context is of a read that found no record. */
+  readonly sawNoRecord?: true;
 }
 
 /** Marks a view of a whole record that says nothing of its counts (write/unnamed-counts.ts). */

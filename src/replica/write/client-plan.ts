@@ -1,3 +1,4 @@
+import { asReadPlainly } from "../../core/conflicts/hidden-values.ts";
 import {
   type Alike,
   countingFor,
@@ -14,7 +15,7 @@ import {
   withReserves,
   withWaiting,
 } from "../../../crdt/index.ts";
-import { withTraces, writerOf } from "../../core/conflicts/field-provenance.ts";
+import { withTraces, writerOf, withPatchTraces } from "../../core/conflicts/field-provenance.ts";
 import { dotsOfSeenShares } from "../escrow/moved-shares.ts";
 import { opsWithOpening } from "../escrow/new-stock.ts";
 import { alikeOf } from "../idempotency/deduplication.ts";
@@ -56,6 +57,7 @@ export function planWrite(
 ): PlannedWrite {
   const { expiryFilter, maxDriftMs } = batch.context;
   let input = asSeen(working, request);
+  if (input.keepsHidden) input = keepingHidden(batch, working, input, ttlOptions.nowMs);
   if (input.retry)
     input = sparingNewer(expiryFilter.show(working.row, ttlOptions.nowMs).row, input, input.retry, maxDriftMs);
   const plan = planOf(batch, working, input, author, ttlOptions);
@@ -70,6 +72,14 @@ function asSeen({ row, place }: WorkingRow, request: ClientWrite): ClientWrite {
   const isRemoval = request.ops.some(onlyRemoves);
   if (!request.hasWaited || isRemoval) throw new MissingWrites(place.partition, [...row.stubs.values()]);
   return { ...request, seen: { dots: [] } };
+}
+
+function keepingHidden(batch: Transaction, { row }: WorkingRow, request: ClientWrite, nowMs: number): ClientWrite {
+  const { expiryFilter, policies } = batch.context;
+  const all = expiryFilter.show(row, nowMs).row;
+  const read = asReadPlainly(all, policies.of(request.bucket, request.key));
+  if (read === all || request.seen !== "blind") return request;
+  return { ...request, seen: { dots: [...read.cells.values()].map(({ dot }) => dot) } };
 }
 
 /** Another node may accept the same request, so what the request adds to shares of bounded counters can be spent only
@@ -110,8 +120,9 @@ function planOf(
   mustNotLeaveSeenCounts(request, row, shown);
   const whole = completed(request, { shown, partition: place.partition, here });
   const plan = planExactly({ request: whole, stored: row, shown, next }, ops, seen, planWith);
-  if (policies.of(request.bucket, request.key).name !== "json-merge") return plan;
-  return { ...plan, adds: withTraces(shown(), plan, writerOf(request, next, plan.removes)) };
+  const traced = request.patched ? { ...plan, adds: withPatchTraces(shown(), plan, request.patched) } : plan;
+  if (policies.of(request.bucket, request.key).name !== "json-merge") return traced;
+  return { ...plan, adds: withTraces(shown(), traced, writerOf(request, next, plan.removes)) };
 }
 
 function refusingTooManyLifetimes<T>(plan: () => T): T {

@@ -1,20 +1,4 @@
-import {
-  etag,
-  type Found,
-  hasLargeInteger,
-  JSON_TYPE,
-  matchesView,
-  parseTags,
-  type Read,
-  type RecordView,
-  type Representation,
-  recordSiblings,
-  recordView,
-  shownView,
-  toJson,
-  type View,
-  type ViewName,
-} from "../../../db/api.ts";
+import { etag, type Found, hasLargeInteger, JSON_TYPE, matchesView, parseTags, type Read, type RecordView, type Representation, recordSiblings, recordView, shownView, toJson, type View, type ViewName, listsAllValues } from "../../../db/api.ts";
 import { InputError, present } from "../../../kernel/assert.ts";
 import { SIBLINGS_TYPE } from "../../../kernel/content-types.ts";
 import { ProblemError } from "../../../kernel/problem-error.ts";
@@ -51,7 +35,7 @@ function sendRead(api: Api, call: HttpRequest, read: Read, view: ViewName): Buff
   if (record === null) return sendAbsence(api, call, read);
   const headers = baseHeaders(api, call);
   headers.etag = view === "value" ? record.etag : etag(record.revisedTag, view);
-  addRecordHeaders(headers, record);
+  addRecordHeaders(headers, record, view);
   addSessionState(headers, read);
   addLate(headers, read.late);
   headers["starling-staleness"] = read.staleness;
@@ -74,9 +58,9 @@ function viewOf(query: Query): ViewName {
 }
 
 /** Adds the headers that every response about an existing record has. */
-export function addRecordHeaders(headers: HeaderMap, record: RecordView): void {
+export function addRecordHeaders(headers: HeaderMap, record: RecordView, view: ViewName = "value"): void {
   addShown(headers, record);
-  addContext(headers, record.context);
+  addContext(headers, listsAllValues(view) ? record.contextOfAll : record.context);
 }
 
 function sendView(
