@@ -1,4 +1,4 @@
-import { type Cell, type DotKey, dotKey, filterRow, register, type Row } from "../../../crdt/index.ts";
+import { type Cell, type DotKey, dotKey, filterRow, type Row, register } from "../../../crdt/index.ts";
 import { type Conflict, conflictsOf } from "./conflict.ts";
 import { latest } from "./orderings.ts";
 import type { Policy } from "./policy.ts";
@@ -24,7 +24,11 @@ function visibleRegisters(cells: readonly Cell[], policy: Policy): readonly Cell
 }
 
 /** The row without the values that a plain read doesn't show. The same object if there are none. */
-export function asReadPlainly(row: Row, policy: Policy, conflicts: readonly Conflict[] = conflictsOf(row, policy)): Row {
+export function asReadPlainly(
+  row: Row,
+  policy: Policy,
+  conflicts: readonly Conflict[] = conflictsOf(row, policy),
+): Row {
   // Under this policy, a plain read returns all values.
   if (conflicts.length === 0 || policy.name === "siblings") return row;
   const hidden = new Set(conflicts.flatMap((conflict) => hiddenIn(conflict, policy)));

@@ -1,4 +1,3 @@
-import { withMergedPatches } from "./concurrent-patches.ts";
 import type { Bounded, Cell, DocumentContent, ElementValue, Row, SlotType, TypeName } from "../../../crdt/index.ts";
 import {
   bounded,
@@ -12,6 +11,7 @@ import {
 } from "../../../crdt/index.ts";
 import { assert, present } from "../../kernel/assert.ts";
 import { compareText } from "../../kernel/bytes.ts";
+import { withMergedPatches } from "./concurrent-patches.ts";
 import { latest } from "./orderings.ts";
 import { LWW, type Policy } from "./policy.ts";
 import { cellsAsRead, contendersAtKey, isApartFromHash, isOfNumber } from "./redis-numbers.ts";

@@ -1,7 +1,7 @@
-import { asOverwrite, withMergedPatches } from "./concurrent-patches.ts";
 import type { BackOp, Cell, Content, SlotType } from "../../../crdt/index.ts";
 import { bounded, comparePaths, countedAgain, register, slotTypeOf, startsWith } from "../../../crdt/index.ts";
 import { InputError } from "../../kernel/assert.ts";
+import { asOverwrite, withMergedPatches } from "./concurrent-patches.ts";
 import { traceOfRepeat } from "./field-provenance.ts";
 import { contentOf, later, latest, originOf } from "./orderings.ts";
 import type { Policy } from "./policy.ts";

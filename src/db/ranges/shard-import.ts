@@ -270,7 +270,7 @@ export class ShardImport implements Importer {
     try {
       const { replica, config } = this.#local;
       const writes = batch.map((pending) => {
-        const judge = judgeOf(this.#local, this.#caller, pending.record);
+        const judge = judgeOf(this.#local, this.#caller, pending.record, "import");
         return this.#withIdempotencyKeys(
           pending,
           writesOf(pending.record, config.limits, replica.actor(), this.#by, judge),

@@ -1,4 +1,3 @@
-import { basisOf, seenAfter } from "./read-basis.ts";
 import type { Op } from "../../../crdt/index.ts";
 import type { Shown } from "../../core/conflicts/projection.ts";
 import { InputError, present } from "../../kernel/assert.ts";
@@ -33,6 +32,7 @@ import { contentFrom, shownView, sizeBytes } from "../values/values.ts";
 import { tokensOfWriter } from "./ack.ts";
 import { writeAllForClient } from "./client-writes.ts";
 import type { EditsOfDevice, NamedEdit } from "./edits/types.ts";
+import { basisOf, seenAfter } from "./read-basis.ts";
 import { type OfflineTerms, withoutUndone } from "./seen.ts";
 import { guardOf, retryOf, ttlOnlyGuard } from "./write-terms.ts";
 

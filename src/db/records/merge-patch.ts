@@ -1,7 +1,7 @@
-import { hiddenIn } from "../../core/conflicts/hidden-values.ts";
 import type { DotKey, Op, Row } from "../../../crdt/index.ts";
 import { samePath } from "../../../crdt/index.ts";
 import { conflictsOf } from "../../core/conflicts/conflict.ts";
+import { hiddenIn } from "../../core/conflicts/hidden-values.ts";
 import type { Policy } from "../../core/conflicts/policy.ts";
 import { project, type Shown } from "../../core/conflicts/projection.ts";
 import { InputError } from "../../kernel/assert.ts";

@@ -1,4 +1,3 @@
-import { basisOf } from "./read-basis.ts";
 import { InputError, present } from "../../kernel/assert.ts";
 import { type ClientWrite, RefusedItem, type WriteResult } from "../../replica/api.ts";
 import { durableText } from "../consistency/durability.ts";
@@ -20,6 +19,7 @@ import {
   untilDurable,
 } from "./batch.ts";
 import { writeAllForClient } from "./client-writes.ts";
+import { basisOf } from "./read-basis.ts";
 import { contextOfOwn, meetClaim, ownDots, type Seen, seenExactly, withoutUndone } from "./seen.ts";
 
 // Atomic batches with a change feed token as their causal context. The writer follows the feed, so results have no

@@ -1,4 +1,3 @@
-import { basisOf, type ReadBasis } from "./read-basis.ts";
 import type { IdempotencyKey, Op, Row } from "../../../crdt/index.ts";
 import { InputError } from "../../kernel/assert.ts";
 import type { ClientWrite, PartitionSeen } from "../../replica/api.ts";
@@ -13,6 +12,7 @@ import type { LocalShard } from "../local-shard.ts";
 import { judgeOf } from "../rules/judge.ts";
 import { matchesRecord, parseTags, type TagList, tagOfRow, whyTooWeak } from "../tokens/etag.ts";
 import { lifeOf } from "../values/ttl.ts";
+import { basisOf, type ReadBasis } from "./read-basis.ts";
 import { meetClaim, type SeenClaim, seenExactly } from "./seen.ts";
 
 // The options of a write: the causal context that it replaces, its preconditions, its TTL and its consistency level. Callers pass these

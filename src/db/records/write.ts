@@ -1,8 +1,7 @@
-import { asReadPlainly } from "../../core/conflicts/hidden-values.ts";
-import { seenAfter } from "./read-basis.ts";
-import { hasFeature } from "../../kernel/features.ts";
 import type { DotKey, Op, Row } from "../../../crdt/index.ts";
+import { asReadPlainly } from "../../core/conflicts/hidden-values.ts";
 import { InputError } from "../../kernel/assert.ts";
+import { hasFeature } from "../../kernel/features.ts";
 import { failedWith, type Span } from "../../kernel/span.ts";
 import type { ClientWrite, WriteResult } from "../../replica/api.ts";
 import { Unavailable } from "../../replica/api.ts";
@@ -16,6 +15,7 @@ import { ACKS, type Ack, acknowledge, ackOf, outcomeOf, type RenderAck } from ".
 import { writeForClient } from "./client-writes.ts";
 import { writeDerived } from "./derived-write.ts";
 import { mergePatchOps } from "./merge-patch.ts";
+import { seenAfter } from "./read-basis.ts";
 import { withoutUndone } from "./seen.ts";
 import { requestOf, termsOf, ttlOnlyGuard, type WriteOptions, type WriteTerms, withClaimMet } from "./write-terms.ts";
 
@@ -115,7 +115,8 @@ function ackFor({ local, write, terms }: Writing<unknown>, result: WriteResult):
   const value = write.returnsValue && view ? view.representation : null;
   const { change } = write;
   const { basis } = terms;
-  const seen = basis && !("mergePatch" in change) ? seenAfter({ ...basis, seen: terms.seen, ops: change }, result) : terms.seen;
+  const seen =
+    basis && !("mergePatch" in change) ? seenAfter({ ...basis, seen: terms.seen, ops: change }, result) : terms.seen;
   // A writer who is shown the value has seen as much as a reader.
   return ackOf(local, write, { result, recordView: view, seen: value ? "blind" : seen }, terms, value);
 }

@@ -21,17 +21,18 @@ import { outcomesOf } from "./outcomes.ts";
 // accepts the write runs it. Merging never refuses (I3).
 
 /** Undefined if the caller may write anything at this key, and no schema applies. The caller has passed `mustRecord`.
- *  @param verb `resolve` for a write that resolves a conflict, or undoes a resolution */
+ *  @param purpose `resolve` for a write that resolves a conflict, or undoes a resolution. Such a write and an import repeat
+ *  stored values, so their nested maps may be incomplete (incomplete-maps.ts). */
 export function judgeOf(
   local: Pick<DatabaseDeps, "plane"> & { readonly policies: Policies },
   caller: Principal,
   key: RowKey,
-  verb: "write" | "resolve" = "write",
+  purpose: "write" | "import" | "resolve" = "write",
 ): Judge | undefined {
-  const rules = caller.writeRules(verb, key.bucket, key.key);
+  const rules = caller.writeRules(purpose === "resolve" ? purpose : "write", key.bucket, key.key);
   const validate = validatorOf(local.plane.state, key);
   if (!rules && !validate) return undefined;
-  return new RecordJudge(caller, rules, validate, local.policies.of(key.bucket, key.key));
+  return new RecordJudge(caller, rules, validate, local.policies.of(key.bucket, key.key), purpose !== "write");
 }
 
 /** The member to spread into a write request so that the request is validated. */
@@ -45,13 +46,21 @@ class RecordJudge implements Judge {
   readonly #rules: readonly WriteRule[] | null;
   readonly #validate: Validator | undefined;
   readonly #policy: Policy;
+  readonly #repeatsValues: boolean;
 
-  constructor(caller: Principal, rules: readonly WriteRule[] | null, validate: Validator | undefined, policy: Policy) {
+  constructor(
+    caller: Principal,
+    rules: readonly WriteRule[] | null,
+    validate: Validator | undefined,
+    policy: Policy,
+    repeatsValues: boolean,
+  ) {
     this.asksWhatGoes = rules !== null;
     this.#caller = caller;
     this.#rules = rules;
     this.#validate = validate;
     this.#policy = policy;
+    this.#repeatsValues = repeatsValues;
   }
 
   check(request: Pick<ClientWrite, "bucket" | "ops" | "offline">, effect: WriteEffect): void {
@@ -77,8 +86,10 @@ class RecordJudge implements Judge {
       this.#must(verb, bucket, (rule) => whyNotChanged(rule, before, outcomes, read));
       if (effect.endsSooner) this.#mustDelete(bucket, verb === "create" ? after : before, FOR_EXPIRY);
     }
-    if (this.#validate && after !== before)
-      this.#mustBeValid(this.#validate, effect, outcomes(), mayLackAfter(request, effect, this.#policy));
+    if (this.#validate && after !== before) {
+      const mayLack = this.#repeatsValues ? undefined : mayLackAfter(request, effect, this.#policy);
+      this.#mustBeValid(this.#validate, effect, outcomes(), mayLack);
+    }
     if (effect.lasting) this.#mustLeaveValid(bucket, { before, after: effect.lasting });
   }
 

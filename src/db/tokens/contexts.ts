@@ -185,7 +185,8 @@ export class ContextTokens {
     }
     const input = this.#signer.open(contextScope(key), text, MAX_TOKEN_CHARS);
     const kind = input.u8();
-    if (!isOfHome && kind !== DOTS && kind !== NAMED && kind !== NO_RECORD) throw new InputError("bad-context", OTHER_HOME);
+    if (!isOfHome && kind !== DOTS && kind !== NAMED && kind !== NO_RECORD)
+      throw new InputError("bad-context", OTHER_HOME);
     if (kind === VECTOR) return { vector: VersionVector.read(input), abridged: {} };
     if (kind === SUMMARY)
       return { vector: readContextSummary(input, present(this.#summaries, "a replica has summaries")), abridged: {} };

@@ -1,7 +1,7 @@
-import { asReadPlainly } from "../../core/conflicts/hidden-values.ts";
 import type { Digest, DocumentContent, Phase, Row, VersionVector } from "../../../crdt/index.ts";
 import { hashKey, rowDigest } from "../../../crdt/index.ts";
 import { type Conflict, conflictId, conflictsOf } from "../../core/conflicts/conflict.ts";
+import { asReadPlainly } from "../../core/conflicts/hidden-values.ts";
 import type { Policies, Policy } from "../../core/conflicts/policy.ts";
 import { project, type Shown, typeShown } from "../../core/conflicts/projection.ts";
 import { shownExpiryOf } from "../../core/conflicts/shown-expiry.ts";

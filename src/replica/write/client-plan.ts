@@ -1,4 +1,3 @@
-import { asReadPlainly } from "../../core/conflicts/hidden-values.ts";
 import {
   type Alike,
   countingFor,
@@ -15,7 +14,8 @@ import {
   withReserves,
   withWaiting,
 } from "../../../crdt/index.ts";
-import { withTraces, writerOf, withPatchTraces } from "../../core/conflicts/field-provenance.ts";
+import { withPatchTraces, withTraces, writerOf } from "../../core/conflicts/field-provenance.ts";
+import { asReadPlainly } from "../../core/conflicts/hidden-values.ts";
 import { dotsOfSeenShares } from "../escrow/moved-shares.ts";
 import { opsWithOpening } from "../escrow/new-stock.ts";
 import { alikeOf } from "../idempotency/deduplication.ts";

@@ -98,7 +98,7 @@ function kind(d: Draws, depth: number): Kind {
   const present = (): string[] => NAMES.filter((name) => d.pick(name, [true, false]));
   const fields = (): Kind => map(Object.fromEntries(present().map((name) => [name, kind(d.at(name), depth - 1)])));
   if (depth === 2) return d.pick<() => Kind>("record", [() => zodValue(d, 1), value, fields])();
-  const others = [() => counter(), () => flag(), () => setOf(zodLeaf(d))];
+  const others = [() => counter(), () => flag(), () => setOf(zodLeaf(d) as z.ZodType<string>)];
   const maps = depth > 0 ? [fields, () => mapOf(kind(d.at("*"), 0))] : [];
   return d.pick<() => Kind>("kind", [field, field, field, field, ...others, ...maps])();
 }

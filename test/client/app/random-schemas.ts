@@ -33,7 +33,14 @@ const FIXED: readonly (readonly [make: () => z.ZodType, values: readonly unknown
   [() => z.url(), URLS],
   [() => z.url({ normalize: true }).max(30), URLS],
   [() => z.string().min(16).max(26).check(z.url()), URLS],
-  [() => z.string().max(24).check(z.url({ normalize: true })), URLS],
+  [
+    () =>
+      z
+        .string()
+        .max(24)
+        .check(z.url({ normalize: true })),
+    URLS,
+  ],
   [() => z.email(), ADDRESSES],
   [() => z.email({ pattern: z.regexes.unicodeEmail }), ADDRESSES],
   [() => z.email({ pattern: z.regexes.html5Email }).toLowerCase(), ADDRESSES],

@@ -166,7 +166,8 @@ it.each(seedsFor("concurrent patches", { gate: 1, all: 4 }))(
       for (const { key, start } of trials) await put(c, "eu", key, start);
       await apart(c, async () => {
         for (const { key, queues } of trials)
-          for (const [at, node] of c.names.entries()) for (const one of queues[at] ?? []) await patch(c, node, key, one);
+          for (const [at, node] of c.names.entries())
+            for (const one of queues[at] ?? []) await patch(c, node, key, one);
       });
       let compared = 0;
       for (const { key, start, queues } of trials) {

@@ -1,4 +1,21 @@
-import { etag, type Found, hasLargeInteger, JSON_TYPE, matchesView, parseTags, type Read, type RecordView, type Representation, recordSiblings, recordView, shownView, toJson, type View, type ViewName, listsAllValues } from "../../../db/api.ts";
+import {
+  etag,
+  type Found,
+  hasLargeInteger,
+  JSON_TYPE,
+  listsAllValues,
+  matchesView,
+  parseTags,
+  type Read,
+  type RecordView,
+  type Representation,
+  recordSiblings,
+  recordView,
+  shownView,
+  toJson,
+  type View,
+  type ViewName,
+} from "../../../db/api.ts";
 import { InputError, present } from "../../../kernel/assert.ts";
 import { SIBLINGS_TYPE } from "../../../kernel/content-types.ts";
 import { ProblemError } from "../../../kernel/problem-error.ts";
