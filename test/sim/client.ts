@@ -345,7 +345,7 @@ export class Client {
     const session = this.#sent();
     const sentMs = cluster.kernel.nowMs;
     const isDocument = key.kind === "document";
-    const path = isDocument ? `${this.#editor.newsPath(key)}&` : `/v1/kv/${key.bucket}/${key.key}?`;
+    const path = isDocument ? `${this.#editor.newsPath(key)}&` : `/v1/kv/${key.bucket}/${key.key}?siblings&`;
     const response = await this.#request(node, {
       method: "GET",
       path: `${path}r=${level}&timeoutMs=${200 + rng.below(1_500)}`,

@@ -1,3 +1,5 @@
+import { LWW } from "../../../src/core/conflicts/policy.ts";
+import { asReadPlainly } from "../../../src/core/conflicts/hidden-values.ts";
 import type { Cell, DotKey } from "../../../crdt/index.ts";
 import { dotKey, isOfCounter, isTombstone, lastSeq } from "../../../crdt/index.ts";
 import { toHex } from "../../../src/kernel/bytes.ts";
@@ -101,7 +103,7 @@ function checkAcknowledged(
   const isSettled = (reply.isMerged || reply.isOfOldCluster) && ledger.isEverywhere(written, reply.doneMs);
   if (reply.session && !isSettled && (vector?.seq(written.entry.actor) ?? 0) < lastSeq(written.entry))
     violations.add("session", `the token of ${tag} does not cover ${written.name}`);
-  const shown = shownTo(attempt, written, new Set(shownAmong(ledger.liveAfter(written)).keys()));
+  const shown = shownTo(attempt, written, shownAmong(ledger.liveAfter(written)));
   const told = reply.dots && withoutRemovals(reply.dots, ledger.byKey.get(keyId(written.key)) ?? []);
   if (told && shown && !sameSet(told, shown))
     violations.add("reply is exact", `${tag} (${written.name}) answered with ${[...reply.dots]}`);
@@ -112,12 +114,14 @@ function checkAcknowledged(
 function shownTo(
   attempt: WriteAttempt,
   { entry }: Written,
-  live: ReadonlySet<DotKey>,
+  live: ReadonlyMap<DotKey, Cell>,
 ): ReadonlySet<DotKey> | undefined {
   const saw = attempt.answer === "204" ? sawOf(attempt) : null;
-  if (!saw) return saw === null ? live : undefined;
+  if (saw === undefined) return undefined;
+  // The buckets of these clients have the default policy.
+  if (saw === null) return new Set(asReadPlainly({ cells: live, stubs: new Map() }, LWW).cells.keys());
   const own = new Set(entry.adds.map((_, i) => dotKey({ actor: entry.actor, seq: entry.first + i })));
-  return new Set([...live].filter((dot) => saw.has(dot) || own.has(dot)));
+  return new Set([...live.keys()].filter((dot) => saw.has(dot) || own.has(dot)));
 }
 
 /** An acknowledged request without an entry: there must have been nothing to change at some moment. */

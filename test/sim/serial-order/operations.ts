@@ -89,7 +89,8 @@ const HTTP_VALUE_WRITES: readonly HttpWrite[] = [
   ...Object.values(HTTP_OPS).flat(),
   { name: "PUT a", kinds: ["register"], method: "PUT", route: "kv", body: '{"name":"a"}' },
   patch(["register", "map"], { city: "Oslo" }),
-  variant(patch(["map"], { name: null })),
+  patch(["register"], { name: "new" }),
+  variant(patch(["register", "map"], { name: null })),
 ];
 
 const withTtl = (write: HttpWrite, ttl: string): HttpWrite => ({
