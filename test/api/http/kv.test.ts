@@ -211,7 +211,7 @@ describe("views", () => {
       { value: "b", dots: [{ node: "us-1", region: "us", hlc: { ms: 1_700_000_001_000, counter: 0 } }] },
     ]);
     expect(record.conflict).toBe(header(await us.call("GET", "/v1/kv/b/k"), "starling-conflict"));
-    expect(record.context).toBe(header(await us.call("GET", "/v1/kv/b/k"), "starling-context"));
+    expect(record.context).toBe(header(await us.call("GET", "/v1/kv/b/k?siblings"), "starling-context"));
   });
 
   test("equal values written at once are no conflict", async () => {

@@ -74,7 +74,9 @@ test("operations keep the end, a PUT without one takes it away, and what begins 
 
   const { headers } = await node.call("PUT", "/v1/kv/ends/p?ttl=60s", { body: "first" });
   const context = { "starling-context": headers.get("starling-context") ?? "" };
-  const put = await node.call("PUT", "/v1/kv/ends/p", { body: "second", headers: context });
+  const edited = await node.call("PUT", "/v1/kv/ends/p", { body: "edited", headers: context });
+  expect(edited.headers.get("starling-expires")).toBe(headers.get("starling-expires"));
+  const put = await node.call("PUT", "/v1/kv/ends/p", { body: "second" });
   expect(put.headers.get("starling-expires")).toBeNull();
   node.advance(60_000);
   expect(await (await node.call("GET", "/v1/kv/ends/p")).text()).toBe("second");
