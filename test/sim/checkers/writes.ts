@@ -1,7 +1,7 @@
-import { LWW } from "../../../src/core/conflicts/policy.ts";
-import { asReadPlainly } from "../../../src/core/conflicts/hidden-values.ts";
 import type { Cell, DotKey } from "../../../crdt/index.ts";
 import { dotKey, isOfCounter, isTombstone, lastSeq } from "../../../crdt/index.ts";
+import { asReadPlainly } from "../../../src/core/conflicts/hidden-values.ts";
+import { LWW } from "../../../src/core/conflicts/policy.ts";
 import { toHex } from "../../../src/kernel/bytes.ts";
 import { PROMISED } from "../customer.ts";
 import { TALLY_REASONS } from "../tally.ts";

@@ -51,7 +51,9 @@ describe("a policy that settles", () => {
       await cluster.startAll();
       await cluster.converged();
       const contextOf = async (key: string): Promise<string> =>
-        (await cluster.request("eu", { method: "GET", path: `/v1/kv/b/${key}?siblings` })).headers.get("starling-context") ?? "";
+        (await cluster.request("eu", { method: "GET", path: `/v1/kv/b/${key}?siblings` })).headers.get(
+          "starling-context",
+        ) ?? "";
       cluster.cutRegion("eu");
       for (const key of ["whole", "part"]) {
         await put(cluster, "eu", `/v1/kv/b/${key}`, 5);
