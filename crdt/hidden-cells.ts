@@ -1,3 +1,4 @@
+import { deletesWithRequiredFields, isRemainder } from "./remainder.ts";
 import { type Content, isOfCounter } from "./content.ts";
 import { type CountRange, intersect, rangesOfSums } from "./count-ranges.ts";
 import { sumsKey } from "./counter.ts";
@@ -83,10 +84,27 @@ const FEW_CELLS = 64;
  *  record counts until it is removed. */
 export function isPresent(row: Row): boolean {
   if (!hasRemovals(row)) return hasMoreThanTtlChanges(row);
+  if (deletesOver(row).length > 0) return false;
   const { hidden } = hidingIn(row.copies ? { cells: row.cells, stubs: row.stubs } : row);
   for (const cell of row.cells.values())
     if (!isTombstone(cell) && cell.content.kind !== "expiry" && !hidden.has(cell.dot)) return true;
   return false;
+}
+
+/** The deletes that hide the row's values as a remainder (remainder.ts). Empty for nearly all rows. */
+export function deletesOver(row: Row): readonly TombstoneCell[] {
+  return hasKind(row, "tombstone") ? hidingIn(row).overRemainder : NO_TOMBSTONES;
+}
+
+const NO_TOMBSTONES: readonly TombstoneCell[] = [];
+
+function overRemainderIn(row: Row, hidden: Hiding["hidden"]): readonly TombstoneCell[] {
+  const deletes = deletesWithRequiredFields(row);
+  if (deletes.length === 0) return NO_TOMBSTONES;
+  const values = [...withoutDuplicates(row).cells.values()].filter(
+    (cell) => !isTombstone(cell) && cell.content.kind !== "expiry" && !hidden.has(cell.dot),
+  );
+  return isRemainder(values, deletes) ? deletes : NO_TOMBSTONES;
 }
 
 function hasMoreThanTtlChanges({ cells }: Row): boolean {
@@ -111,6 +129,7 @@ interface Hiding {
   readonly ignored: readonly Cell[];
   /** The tombstones that hide a value or cancel a count that the row stores. */
   readonly inUse: ReadonlySet<TombstoneCell>;
+  readonly overRemainder: readonly TombstoneCell[];
 }
 
 /** A row must not change after it was passed to a function of this file. */
@@ -145,7 +164,9 @@ export function hidingIn(row: Row): Hiding {
   });
   for (const cells of all)
     for (const { dot } of orphanResetsAmong(cells.filter((cell) => !hidden.has(cell.dot)))) hidden.add(dot);
-  const hiding = { tombstones, hidden, counters, ignored, inUse };
+  const overRemainder = overRemainderIn(row, hidden);
+  for (const tombstone of overRemainder) inUse.add(tombstone);
+  const hiding = { tombstones, hidden, counters, ignored, inUse, overRemainder };
   known.set(row, hiding);
   return hiding;
 }

@@ -1,3 +1,4 @@
+import { readIds, writeIds } from "./hlc.ts";
 import { InputError } from "../src/kernel/assert.ts";
 import type { Reader, Writer } from "../src/kernel/bytes.ts";
 import { parseActorId } from "../src/kernel/ids.ts";
@@ -67,6 +68,8 @@ export interface TombstoneContent {
   /** Present if this cell is a fold intent. It hides nothing, and announces this fold of the counter at its path
    *  (fold.ts). */
   readonly seal?: SeenSums;
+  /** Present if a record with required fields was deleted: the hashes of their names (remainder.ts). */
+  readonly required?: readonly ValueId[];
 }
 
 /** What the remover knew of a counter with bounds. It serves to report the concurrent changes that the removal has
@@ -89,21 +92,24 @@ export const EMPTY_TOMBSTONE: TombstoneContent = {
   isLasting: false,
 };
 
-export function namesSomething({ ids, ranges, seal: intent }: TombstoneContent): boolean {
-  return ids.length + ranges.length > 0 || intent !== undefined;
+export function namesSomething({ ids, ranges, seal: intent, required }: TombstoneContent): boolean {
+  return ids.length + ranges.length > 0 || intent !== undefined || required !== undefined;
 }
 
 const LASTING = 1;
 const WITH_STOCK = 2;
 const WITH_INTENT = 4;
+const WITH_REQUIRED = 8;
 
 export function writeTombstone(out: Writer, content: TombstoneContent): void {
-  const { ids, elements, ranges, isLasting, stock, seal: intent } = content;
-  out.u8((isLasting ? LASTING : 0) | (stock ? WITH_STOCK : 0) | (intent ? WITH_INTENT : 0)).uint(ids.length);
+  const { ids, elements, ranges, isLasting, stock, seal: intent, required } = content;
+  const parts = (stock ? WITH_STOCK : 0) | (intent ? WITH_INTENT : 0) | (required ? WITH_REQUIRED : 0);
+  out.u8((isLasting ? LASTING : 0) | parts).uint(ids.length);
   for (const [first, last] of ids) out.uint(first).uint(last - first);
   out.uint(elements.length);
   for (const element of elements) out.uint(element);
   writeRanges(out, ranges);
+  if (required) writeIds(out, required);
   if (intent) out.text(intent.actor).uint(intent.base).bigUint(intent.plus).bigUint(intent.minus);
   if (!stock) return;
   writeAmount(out, stock.value);
@@ -114,7 +120,7 @@ export function writeTombstone(out: Writer, content: TombstoneContent): void {
 
 export function readTombstone(input: Reader): TombstoneContent {
   const flags = input.u8();
-  if (flags > LASTING + WITH_STOCK + WITH_INTENT) throw malformed();
+  if (flags >= 2 * WITH_REQUIRED) throw malformed();
   const ids = Array.from({ length: input.count(2) }, (): IdRange => {
     const first = input.uint();
     const last = first + input.uint();
@@ -130,6 +136,7 @@ export function readTombstone(input: Reader): TombstoneContent {
     elements,
     ranges,
     isLasting,
+    ...(flags & WITH_REQUIRED && { required: readIds(input, Number.POSITIVE_INFINITY) }),
     ...(flags & WITH_INTENT && { seal: readIntent(input) }),
     ...(flags & WITH_STOCK && { stock: readStock(input) }),
   };

@@ -26,6 +26,9 @@ export const FEATURES = {
   /** Concurrent [merge patches](docs/concepts/types.md#merge-patches) of different members give both changes. Below this
    *  level, they are a conflict. */
   mergedPatches: 7,
+  /** A [delete beside an edit](docs/concepts/conflicts.md#a-delete-beside-an-edit) of a record with required fields ends
+   *  as absent, with a conflict. Below this level, the edited fields remain. */
+  hiddenRemainders: 7,
 } as const;
 
 export type Feature = keyof typeof FEATURES;

@@ -1,3 +1,4 @@
+import type { DeletedValues } from "./read/deleted-values.ts";
 import type { Cell, Dot, Entry, Layout } from "../../crdt/index.ts";
 import type { ActorId, NodeId, Region } from "../kernel/ids.ts";
 import type { JournalRecord, KeyRange, OpeningCount, OpeningPlace, OpeningRange, RowKey } from "../storage/store.ts";
@@ -125,7 +126,7 @@ export interface ReplicaApi {
   unsettledDeletes(bucket: string): PartitionSeen[];
 
   /** The rows that are in conflict. */
-  conflicts(range: OpeningRange): Promise<Page<OpeningPlace>>;
+  conflicts(range: OpeningRange, withRemainders?: boolean): Promise<Page<OpeningPlace>>;
   countConflicts(): Promise<number>;
   /** The number of conflicts, by bucket and by the regions in which their values were written. */
   conflictCounts(): Promise<readonly OpeningCount[]>;
@@ -134,6 +135,7 @@ export interface ReplicaApi {
   findByHash(keyHash: Uint8Array): Promise<(RowKey & ReadResult) | undefined>;
   /** Leaves out the records of dropped buckets. */
   journal(filter: { key?: RowKey; beforeSeq?: number; limit: number }): Promise<JournalRecord[]>;
+  readonly deletedValues: Pick<DeletedValues, "find">;
   /** Whoever shows old values from `writes`, `deletion` or `documents.all` must leave out those that this hides. */
   readonly historyFloors: Pick<HistoryFloors, "hidesWrite">;
   /** The entries that wrote these dots of a partition; null where the log was truncated. */

@@ -1,3 +1,4 @@
+import { DeletedValues } from "./read/deleted-values.ts";
 import type { Dot, Entry, Layout, VersionVector } from "../../crdt/index.ts";
 import { isMarkKey } from "../kernel/device-mark-keys.ts";
 import type { ActorId, NodeId, Region } from "../kernel/ids.ts";
@@ -82,6 +83,7 @@ export class Replica implements ReplicaApi {
   readonly readiness: Readiness;
   readonly followerSync: FollowerSync | null;
   readonly followerRpc: FollowerRpc;
+  readonly deletedValues: DeletedValues;
   readonly summaries: VectorSummaries;
   readonly historyFloors: HistoryFloors;
   readonly ends: ExpiredKeys;
@@ -162,6 +164,7 @@ export class Replica implements ReplicaApi {
     this.readiness = makeReadiness(options, parts, this);
     this.followerSync = followerSyncOf(options, parts, this.readiness);
     this.followerRpc = new FollowerRpc(this);
+    this.deletedValues = new DeletedValues(this);
     parts.peers.peerListener.onCaller = ({ node, traffic }) => {
       if (traffic !== "delta") return;
       this.readiness.newOwnerBarrier.pushes(node);
@@ -314,8 +317,8 @@ export class Replica implements ReplicaApi {
     return this.#parts.reader.deletion(key);
   }
 
-  conflicts(range: OpeningRange): ReturnType<ReplicaApi["conflicts"]> {
-    return this.#parts.reader.conflicts(range);
+  conflicts(range: OpeningRange, withRemainders?: boolean): ReturnType<ReplicaApi["conflicts"]> {
+    return this.#parts.reader.conflicts(range, withRemainders);
   }
 
   async countConflicts(): Promise<number> {

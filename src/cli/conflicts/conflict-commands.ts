@@ -132,9 +132,9 @@ export function showConflict(out: Output, conflict: ConflictView): void {
     ["field", "value", "shows", "region", "author", "time", "dot"],
     places.flatMap(({ path, shown, siblings, base }) => [
       ...(base ? [beforeRow(path, base)] : []),
-      ...siblings.map(({ value, dots }) => [
+      ...siblings.map(({ value, dots, deleted }) => [
         fieldOf({ path }),
-        valueText(value),
+        deleted ? "(deleted)" : valueText(value),
         dots.some(({ dot }) => dot === shown) ? out.color.green("yes") : "",
         distinct(dots, ({ region, node }) => region ?? node),
         distinct(dots, ({ author }) => author),

@@ -1,3 +1,4 @@
+import { requiredFieldsOf } from "../../core/metadata/required-fields.ts";
 import { type ControlState, ttlsOf } from "../../core/metadata/state.ts";
 import type { ReplicaSet } from "../../replica/types/replica-set.ts";
 import type { Ownership } from "./ownership.ts";
@@ -31,6 +32,7 @@ export class StatePublisher {
     const previous = this.#published;
     this.#published = state;
     if (state) owners.ttls = ttlsOf(state);
+    if (state) owners.requiredFields = requiredFieldsOf(state);
     owners.past = state;
     if (state) owners.followers = state.followers;
     // Most versions change only settings, and they come in bursts. So the work that depends on members is skipped for them.

@@ -1,4 +1,5 @@
-import type { Cell, DotKey, Op, Row, Sibling, TypeName } from "../../../crdt/index.ts";
+import { isDelete } from "./deleted-records.ts";
+import type { BackOp, Cell, DotKey, Op, Row, Sibling, TypeName } from "../../../crdt/index.ts";
 import { compareDots, dotKey, parseDotKey, register, samePath, startsWith, writeDots } from "../../../crdt/index.ts";
 import { InputError } from "../../kernel/assert.ts";
 import { fromBase64Url, toBase64Url, Writer } from "../../kernel/bytes.ts";
@@ -14,8 +15,9 @@ import { showRegister } from "./resolution-rules.ts";
 /** One path of a row that has concurrent writes. */
 export interface Conflict {
   readonly path: readonly string[];
-  /** "siblings": different values of a register. "clash": more than one type, or documents of two libraries. */
-  readonly kind: "siblings" | "clash";
+  /** "siblings": different values of a register. "clash": more than one type, or documents of two libraries.
+   *  "deleted": a delete and an edit (deleted-records.ts). It is the only conflict of its row. */
+  readonly kind: "siblings" | "clash" | "deleted";
   readonly types: readonly TypeName[];
   readonly siblings: readonly Sibling[];
   /** All cells that take part in the conflict. */
@@ -30,7 +32,7 @@ export interface Conflict {
  *  only which value wins. */
 export function conflictsOf(row: Row, policy: Policy = LWW): Conflict[] {
   if (row.cells.size < 2 || isKnownConflictFree(row)) return [];
-  const conflicts = isPlainMap(row) ? [] : conflictsAt(cellsOf(row), [], policy);
+  const conflicts = isPlainMap(row) ? [] : conflictsAmong(cellsOf(row), policy);
   if (conflicts.length === 0) noteConflictFree(row);
   return conflicts;
 }
@@ -45,6 +47,14 @@ function isPlainMap({ cells }: Row): boolean {
     fields.add(field);
   }
   return true;
+}
+
+function conflictsAmong(cells: readonly Cell[], policy: Policy): Conflict[] {
+  const shown = cells.find(isDelete);
+  if (!shown) return conflictsAt(cells, [], policy);
+  const { slots } = placeOf(cells, 0);
+  const types = [...new Set([...slots.keys()].map(nameOfType))].sort();
+  return [{ path: [], kind: "deleted", types, siblings: register.show(slots.get("register") ?? []), cells, shown }];
 }
 
 function conflictsAt(cells: readonly Cell[], path: readonly string[], policy: Policy): Conflict[] {
@@ -118,7 +128,7 @@ export type Choice =
     };
 
 export interface Settling {
-  readonly ops: readonly Op[];
+  readonly ops: readonly (Op | BackOp)[];
   /** The dots that the write removes. */
   readonly dots: readonly Cell["dot"][];
   /** The values whose expiry the written values keep: the chosen one, or all that a new value replaces. */
@@ -194,6 +204,7 @@ function choose(conflicts: readonly Conflict[], dots: readonly string[]): readon
         `${dotKey(other.dot)} and ${text} are values of the same field or record: choose one of them`,
       );
     chosenAt.set(conflict, chosen);
+    if (isDelete(chosen)) return { conflict, settling: resolvePath(conflict, null, () => true) };
     if (value) {
       const { contentType, bytes } = value;
       const settling = resolvePath(conflict, { op: "assign", contentType, bytes }, () => true);

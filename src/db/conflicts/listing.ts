@@ -176,7 +176,7 @@ export function summaryView(
     state: recordView.needsPerson ? "needs-person" : "shown-by-policy",
     openedAt: rfc3339(openedMs),
     policy: policyView(recordView),
-    shown: shownView(recordView.shown),
+    shown: recordView.conflicts[0]?.kind === "deleted" ? null : shownView(recordView.shown),
     places,
   };
 }
@@ -256,6 +256,6 @@ export async function getConflict(local: LocalShard, context: Context, id: strin
 
 async function openedMsOf(local: LocalShard, { bucket, key }: RowKey): Promise<number> {
   const range = { order: "key", bucket, prefix: key, tags: [], limit: 1, maxBytes: 1 } as const;
-  const [first] = (await local.replica.conflicts(range)).rows;
+  const [first] = (await local.replica.conflicts(range, true)).rows;
   return first?.key === key ? first.openedMs : local.env.clock.wallMs();
 }

@@ -73,7 +73,7 @@ export function settlingRequest(
     requestId,
     ...(reason !== undefined && { reason }),
     ...judgedBy(judgeOf(local, caller, row, "resolve")),
-    guard: (now) => mustStillBe(local, id, keyHash, now),
+    guard: (now, _alike, shown) => mustStillBe(local, id, keyHash, shown?.remainder ?? now),
   };
 }
 

@@ -1,4 +1,5 @@
-import { type Choice, conflictsOf, planResolution, type Settling } from "../../core/conflicts/conflict.ts";
+import { planChoice } from "./deleted-records.ts";
+import { type Choice, conflictsOf, type Settling } from "../../core/conflicts/conflict.ts";
 import { InputError } from "../../kernel/assert.ts";
 import type { PartitionSeen } from "../../replica/api.ts";
 import { defaultLevelOf } from "../consistency/default-level.ts";
@@ -43,7 +44,7 @@ export async function resolveConflict(
   const conflict = await findConflict(local, context, id);
   context.caller.mustRecord("resolve", conflict.row.bucket, conflict.row.key);
   if (conflict.id !== id) throw changed(conflict.id);
-  const planned = planResolution(conflict.recordView.conflicts, await choiceOf(local, conflict, resolution));
+  const planned = await planChoice(local, conflict, await choiceOf(local, conflict, resolution));
   const { bucket, key } = conflict.row;
   if (isDryRun) return { view: { bucket, key, dryRun: true, ...dryRunView(local, context, conflict, planned) } };
   const confirm = defaultLevelOf(local, bucket);
@@ -185,7 +186,7 @@ export async function settleByRule(
 
 async function planFor(local: LocalShard, found: OpenConflict, take: SideChoice): Promise<Settling | Error> {
   try {
-    return planResolution(found.recordView.conflicts, await choiceTaken(local, found, take));
+    return await planChoice(local, found, await choiceTaken(local, found, take));
   } catch (error) {
     if (!(error instanceof InputError)) throw error;
     return error;

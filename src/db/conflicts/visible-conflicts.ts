@@ -19,7 +19,7 @@ export async function conflictsWithin(
   query: OpeningRange,
 ): Promise<ConflictPage> {
   const allowed = under(ranges, query.prefix ?? "");
-  if (allowed === null) return local.replica.conflicts(query);
+  if (allowed === null) return local.replica.conflicts(query, true);
   let page: ConflictPage = { rows: [], next: null };
   for (const range of allowed) {
     if (page.next && query.order === "key") break;
@@ -33,9 +33,9 @@ async function pageOf(
   { prefix, isExact }: RuleRange,
   query: OpeningRange,
 ): Promise<ConflictPage> {
-  if (!isExact) return replica.conflicts({ ...query, prefix });
+  if (!isExact) return replica.conflicts({ ...query, prefix }, true);
   const { after, ...filter } = query;
-  const { rows } = await replica.conflicts({ ...filter, order: "key", prefix, limit: 1 });
+  const { rows } = await replica.conflicts({ ...filter, order: "key", prefix, limit: 1 }, true);
   return { rows: rows.filter((row) => row.key === prefix && (!after || orderOf(query)(row, after) > 0)), next: null };
 }
 

@@ -1,3 +1,4 @@
+import { isDelete } from "../../core/conflicts/deleted-records.ts";
 import type { Cell, Dot, DotKey, Row, Stamp } from "../../../crdt/index.ts";
 import { dotKey, register } from "../../../crdt/index.ts";
 import type { Conflict } from "../../core/conflicts/conflict.ts";
@@ -47,6 +48,7 @@ export function siblingViews(
         type,
         value: contentView(sibling),
         contentType: sibling.contentType,
+        deleted: sibling.cells.some(isDelete) || undefined,
         dots: dotViews(local, sibling.cells, replaced),
       }));
     const shown = projectSlot(placeType, cells, conflict.path.length, LWW);
@@ -71,7 +73,7 @@ export function conflictView(
   replaced?: Replaced,
 ): { readonly [name: string]: View | undefined } {
   const { path, kind, types, shown, contested } = conflict;
-  const winner = view.needsPerson || shown === null ? null : dotKey(shown.dot);
+  const winner = (view.needsPerson && kind !== "deleted") || shown === null ? null : dotKey(shown.dot);
   return { path, kind, types, shown: winner, contested, siblings: siblingViews(local, conflict, view, replaced) };
 }
 

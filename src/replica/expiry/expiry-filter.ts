@@ -1,7 +1,10 @@
+import { withDeletes } from "../../core/conflicts/deleted-records.ts";
 import type { Dot, Life, Phase, Row, SureTimes, TtlOptions } from "../../../crdt/index.ts";
 import {
   compareDots,
+  deletesOver,
   dotKey,
+  EMPTY_ROW,
   findCells,
   hasKind,
   lifeOf,
@@ -28,15 +31,18 @@ export interface Shown {
   readonly phases?: readonly Phase[];
   /** Set if the whole row has expired: when it did (wall ms), and its last dot. */
   readonly ended?: { readonly atMs: number; readonly last: Dot };
+  /** Set if the record is absent, and a delete is in conflict with an edit: the row of that conflict. */
+  readonly remainder?: Row;
 }
 
 /** Adds a record's expiry to a result. This doesn't use `{ ...shown, more }`, because V8 (11.3) makes a new hidden
  *  class for each such object. That took a tenth of a read's time, and more of the garbage collector's. */
-export function withEnd<T extends object>(result: T, { expiresMs, phases, ended }: Shown): T & Omit<Shown, "row"> {
+export function withEnd<T extends object>(result: T, { expiresMs, phases, ended, remainder }: Shown): T & Omit<Shown, "row"> {
   const extended: T & { -readonly [Name in Exclude<keyof Shown, "row">]?: Shown[Name] } = result;
   if (expiresMs !== undefined) extended.expiresMs = expiresMs;
   if (phases !== undefined) extended.phases = phases;
   if (ended !== undefined) extended.ended = ended;
+  if (remainder !== undefined) extended.remainder = remainder;
   return extended;
 }
 
@@ -67,6 +73,13 @@ export class ExpiryFilter {
   }
 
   show(stored: Row, nowMs?: number): Shown {
+    const shown = this.#unexpired(stored, nowMs);
+    const deletes = deletesOver(stored);
+    if (deletes.length === 0 || shown.row.cells.size === 0) return shown;
+    return { row: EMPTY_ROW, remainder: withDeletes(shown.row, deletes) };
+  }
+
+  #unexpired(stored: Row, nowMs: number | undefined): Shown {
     const row = onceOf(stored);
     const lifetime = this.#lifetimeOf(row);
     if (lifetime === null) return { row };

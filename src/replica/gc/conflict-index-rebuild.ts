@@ -1,4 +1,5 @@
-import { coexistingValuesOf, decodeRow, onceOf, type Row } from "../../../crdt/index.ts";
+import { withDeletes } from "../../core/conflicts/deleted-records.ts";
+import { coexistingValuesOf, decodeRow, deletesOver, onceOf, type Row } from "../../../crdt/index.ts";
 import { conflictsOf } from "../../core/conflicts/conflict.ts";
 import { conflictIndexEntryOf, tagOf } from "../../core/conflicts/index-entry.ts";
 import { joinedCells } from "../../core/conflicts/projection.ts";
@@ -79,5 +80,6 @@ function isJoinedNumber({ body }: RowRead): boolean {
 }
 
 function valuesIn(body: Uint8Array): Row {
-  return coexistingValuesOf(onceOf(decodeRow(body)));
+  const row = decodeRow(body);
+  return withDeletes(coexistingValuesOf(onceOf(row)), deletesOver(row));
 }

@@ -1,4 +1,4 @@
-import { garbageIn, isPresent, keptUntilMs, type Row } from "../../../crdt/index.ts";
+import { deletesOver, garbageIn, isPresent, keptUntilMs, type Row } from "../../../crdt/index.ts";
 import { type NodeId, nodeOfActor } from "../../kernel/ids.ts";
 import type { Commit, KeyRange, RowKey, RowRead } from "../../storage/store.ts";
 import { dueBucket, dueKey } from "../expiry/expiry-index.ts";
@@ -14,6 +14,8 @@ export const tombstoneBucket: string = `${dueBucket}-tombstones`;
  *  left. */
 const OTHERS_WAIT_MS = 60_000;
 
+const NEVER_DUE_MS = 2 ** 47;
+
 const PRESENT = 1;
 const DELETED = 2;
 
@@ -23,10 +25,11 @@ type RecordKey = RowKey & { readonly slot: number };
 /** The index row that a record should have at this node. Null for nearly all records. */
 export function tombstoneRowOf(record: RecordKey, row: Row, node: NodeId): IndexRow | null {
   const { hidden, idle, folding } = garbageIn(row);
-  if (hidden.length + idle.length + folding.length === 0) return null;
+  // A remainder is never due. Its index row keeps it out of the counts of records.
+  if (hidden.length + idle.length + folding.length + deletesOver(row).length === 0) return null;
   const isOwn = [...idle, ...hidden, ...folding].some(({ dot }) => nodeOfActor(dot.actor) === node);
   const times = [...[...hidden, ...folding].map(({ stamp }) => stamp.hlc.ms), ...idle.map(keptUntilMs)];
-  const dueMs = times.reduce((a, b) => Math.min(a, b)) + (isOwn ? 0 : OTHERS_WAIT_MS);
+  const dueMs = times.reduce((a, b) => Math.min(a, b), NEVER_DUE_MS) + (isOwn ? 0 : OTHERS_WAIT_MS);
   const body = Uint8Array.of(isPresent(row) ? PRESENT : DELETED);
   return { bucket: tombstoneBucket, key: dueKey(record, dueMs), slot: record.slot, body, conflict: false };
 }

@@ -195,9 +195,9 @@ export class RowReader {
     });
   }
 
-  conflicts(range: OpeningRange): Promise<Page<OpeningPlace>> {
+  conflicts(range: OpeningRange, withRemainders = false): Promise<Page<OpeningPlace>> {
     const placeOf = (read: OpenedRead): OpeningPlace => ({ ...keyOf(read), openedMs: read.openedMs });
-    return this.#page(range, range.after, placeOf, (after, bounds) =>
+    return this.#page({ ...range, withRemainders }, range.after, placeOf, (after, bounds) =>
       this.#options.store.scanOpenings({ ...range, ...bounds, ...(after && { after }) }),
     );
   }
@@ -205,7 +205,7 @@ export class RowReader {
   /** Reads until the page is full or nothing is left: a stored row may have no visible value, and a damaged row may be
    *  empty once healed. If many records have expired but are not removed yet, a page ends early, and may be empty. */
   async #page<P extends RowKey, R extends RowRead>(
-    { limit, maxBytes }: Bounds,
+    { limit, maxBytes, withRemainders }: Bounds & { readonly withRemainders?: boolean },
     from: P | undefined,
     placeOf: (read: R) => P,
     readAfter: (after: P | undefined, bounds: Bounds) => Promise<R[]>,
@@ -230,7 +230,8 @@ export class RowReader {
         after = placeOf(read);
         if (this.#options.owners.destroyed.has(read.bucket) || !this.#options.owners.isListed(read)) continue;
         const resolving = this.#resolve(read, damageChanges);
-        const result = resolving instanceof Promise ? await resolving : resolving;
+        const found = resolving instanceof Promise ? await resolving : resolving;
+        const result = withRemainders ? inConflict(found) : found;
         if (result.row.cells.size === 0) continue;
         rows.push(Object.assign(result, after));
         bytes += read.body?.length ?? 0;
@@ -296,10 +297,15 @@ export class RowReader {
     for await (const rows of rowPages(this.#options.store, { from: slot, to: slot + 1 })) {
       const read = rows.find(matches);
       if (read && this.#options.owners.destroyed.has(read.bucket)) return undefined;
-      if (read) return { ...(await this.#resolve(read, damageChanges)), keyHash };
+      if (read) return { ...inConflict(await this.#resolve(read, damageChanges)), keyHash };
     }
     return undefined;
   }
+}
+
+/** Puts the row of a conflict between a delete and an edit in the place of the absent record. */
+function inConflict<T extends ScanResult>(found: T): T {
+  return found.remainder ? { ...found, row: found.remainder } : found;
 }
 
 function keyOf({ bucket, key }: RowKey): RowKey {

@@ -81,7 +81,7 @@ export interface ClientWrite extends IdempotentWrite, Authorship {
   readonly guard?: (
     row: Row,
     alike?: Iterable<Row>,
-    ends?: Pick<ReadResult, "expiresMs" | "phases">,
+    ends?: Pick<ReadResult, "expiresMs" | "phases" | "remainder">,
     stored?: Row,
   ) => void;
   /** Validates the write's effect, inside the transaction. A request that was already applied is not validated
@@ -281,6 +281,8 @@ export interface ReadResult {
   readonly phases?: readonly Phase[];
   /** Set if the record has expired: when (wall ms), and its last dot. */
   readonly ended?: { readonly atMs: number; readonly last: Dot };
+  /** Set if the record is absent, and a delete is in conflict with an edit: the row of that conflict. */
+  readonly remainder?: Row;
   readonly partition: number;
   /** Covers everything in the row, and nothing that the reader could not have seen. Taken before the read. */
   readonly contextVector: VersionVector;

@@ -1,3 +1,4 @@
+import { NO_REQUIRED_FIELDS, type RequiredFields } from "../../core/metadata/required-fields.ts";
 import type { ControlState } from "../../core/metadata/state.ts";
 import { assert } from "../../kernel/assert.ts";
 import type { NodeId, Region } from "../../kernel/ids.ts";
@@ -30,6 +31,8 @@ export class ReplicaSet {
   #regionNames: readonly Region[] = [];
   /** By bucket: how long records live if their writers set no time, in ms. The cluster agreed on this, too. */
   ttls: ReadonlyMap<string, number> = new Map();
+  /** The fields that the agreed schemas require. */
+  requiredFields: RequiredFields = NO_REQUIRED_FIELDS;
   /** What the agreed state says about the cluster's past, which decides when counters fold. Null while nothing was
    *  agreed. */
   past: Pick<ControlState, "members" | "removed" | "moves" | "endedMoves" | "foldsSinceMs"> | null = null;

@@ -1,19 +1,5 @@
-import {
-  type Alike,
-  countingFor,
-  type Dot,
-  type Entry,
-  type Lifetime,
-  onlyRemoves,
-  planRecord,
-  type Row,
-  type Seen,
-  TooManyLives,
-  type TtlOptions,
-  withoutHidden,
-  withReserves,
-  withWaiting,
-} from "../../../crdt/index.ts";
+import { besideDeletes, writableOf } from "./remainders.ts";
+import { type Alike, countingFor, type Dot, type Entry, type Lifetime, onlyRemoves, planRecord, type Row, type Seen, TooManyLives, type TtlOptions, withReserves, withWaiting } from "../../../crdt/index.ts";
 import { withPatchTraces, withTraces, writerOf } from "../../core/conflicts/field-provenance.ts";
 import { asReadPlainly } from "../../core/conflicts/hidden-values.ts";
 import { dotsOfSeenShares } from "../escrow/moved-shares.ts";
@@ -60,7 +46,7 @@ export function planWrite(
   if (input.keepsHidden) input = keepingHidden(batch, working, input, ttlOptions.nowMs);
   if (input.retry)
     input = sparingNewer(expiryFilter.show(working.row, ttlOptions.nowMs).row, input, input.retry, maxDriftMs);
-  const plan = planOf(batch, working, input, author, ttlOptions);
+  const plan = besideDeletes(batch, working.row, input, planOf(batch, working, input, author, ttlOptions));
   return request.idempotencyKey ? sharedWith(batch, working.row, plan, request) : { plan };
 }
 
@@ -76,9 +62,9 @@ function asSeen({ row, place }: WorkingRow, request: ClientWrite): ClientWrite {
 
 function keepingHidden(batch: Transaction, { row }: WorkingRow, request: ClientWrite, nowMs: number): ClientWrite {
   const { expiryFilter, policies } = batch.context;
-  const all = expiryFilter.show(row, nowMs).row;
+  const { row: all, remainder } = expiryFilter.show(row, nowMs);
   const read = asReadPlainly(all, policies.of(request.bucket, request.key));
-  if (read === all || request.seen !== "blind") return request;
+  if ((read === all && !remainder) || request.seen !== "blind") return request;
   return { ...request, seen: { dots: [...read.cells.values()].map(({ dot }) => dot) } };
 }
 
@@ -114,7 +100,7 @@ function planOf(
   if (seen !== "blind" && request.seenCounts)
     seen.push(...dotsOfSeenShares(expiryFilter.show(row, ttlOptions.nowMs).row, request.seenCounts));
   const planWith = (exactOps: typeof ops, known: Seen): ReturnType<typeof planRecord> =>
-    refusingTooManyLifetimes(() => planRecord(withoutHidden(row), exactOps, known, actor, ttlOptions));
+    refusingTooManyLifetimes(() => planRecord(writableOf(row, ops), exactOps, known, actor, ttlOptions));
   const here = batch.stateNow(place.partition).vector;
   const next = { actor, seq: here.seq(actor) + 1 };
   mustNotLeaveSeenCounts(request, row, shown);

@@ -1,3 +1,4 @@
+import { isDelete } from "../../core/conflicts/deleted-records.ts";
 import type { Cell, DotKey, Entry, Life, Row, Stamp, TakenStock } from "../../../crdt/index.ts";
 import { compareDots, decodeRow, dotKey, encodeRow, parseDotKey, splitCell } from "../../../crdt/index.ts";
 import { type Conflict, conflictId, conflictsOf } from "../../core/conflicts/conflict.ts";
@@ -16,6 +17,9 @@ export interface JournalBody {
   /** The conflict's id before and after; null if there was, or is, none. */
   readonly before: string | null;
   readonly id: string | null;
+  /** Set if a delete has met an edit here (crdt/remainder.ts): an id that is the same on all nodes, whichever edits they
+   *  have. `cells` then has the whole record. */
+  readonly deleteId?: string;
   /** Has values only in old records, from before there were `cells`. */
   readonly lost: readonly JournalValue[];
   /** The removed values, encoded as one row; base64url. */
@@ -73,6 +77,7 @@ export interface RowChange {
   readonly life?: Life | null;
   /** What the stored row knew of duplicated requests before. */
   readonly duplicates?: Row["copies"];
+  readonly deleteId?: string | undefined;
   readonly before: Row;
   readonly row: Row;
   readonly was: ConflictState;
@@ -82,9 +87,10 @@ export interface RowChange {
 }
 
 /** The journal's record of a change. Null if the change opened, changed or resolved no conflict. */
-export function journalRecord({ before, row, was, is, entry, life, duplicates }: RowChange): Uint8Array | null {
+export function journalRecord(change: RowChange): Uint8Array | null {
+  const { before, row, was, is, entry, life, duplicates, deleteId } = change;
   if (was.id === is.id) return null;
-  const gone = [...before.cells.values()].filter(({ dot }) => !row.cells.has(dotKey(dot)));
+  const gone = [...before.cells.values()].filter((cell) => !isDelete(cell) && (deleteId || !row.cells.has(dotKey(cell.dot))));
   const added = [...row.cells.values()].filter(({ dot }) => !before.cells.has(dotKey(dot)));
   const stamp = entry?.stamp ?? added[0]?.stamp;
   const { cells, dropped } = encodeWithinLimit(gone.map((cell) => splitCell(cell, before, duplicates)));
@@ -93,6 +99,7 @@ export function journalRecord({ before, row, was, is, entry, life, duplicates }:
     event: is.id === null ? "settled" : was.id === null ? "opened" : "changed",
     before: was.id,
     id: is.id,
+    ...(deleteId && { deleteId }),
     lost: [],
     ...(cells !== null && { cells }),
     ...(ends.some((endMs) => endMs !== null) && { ends }),

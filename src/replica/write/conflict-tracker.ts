@@ -1,6 +1,7 @@
+import { isDelete, withDeletes } from "../../core/conflicts/deleted-records.ts";
 import type { Entry, Row } from "../../../crdt/index.ts";
-import { coexistingValuesOf, findCells, lifeOf, mayHide, onceOf, takenBy, withoutHidden } from "../../../crdt/index.ts";
-import { conflictsOf } from "../../core/conflicts/conflict.ts";
+import { coexistingValuesOf, deletesOver, dotKey, findCells, lifeOf, mayHide, onceOf, takenBy, withoutHidden } from "../../../crdt/index.ts";
+import { conflictsOf, conflictId } from "../../core/conflicts/conflict.ts";
 import { noteConflictFree, staysConflictFree } from "../../core/conflicts/conflict-free-cache.ts";
 import { conflictIndexEntryOf } from "../../core/conflicts/index-entry.ts";
 import type { Sha256 } from "../../kernel/hashing.ts";
@@ -65,8 +66,8 @@ export class ConflictTracker {
     const known = this.#tracked.get(id);
     if (entry && !known?.is.id && staysConflictFree(old, becomes, entry.adds)) return;
     if (!known?.is.id && mayHide(becomes) && !mayConflict(old) && !mayConflict(becomes)) return;
-    const before = coexistingValuesOf(onceOf(old));
-    const row = coexistingValuesOf(onceOf(becomes));
+    const before = withDeletes(coexistingValuesOf(onceOf(old)), deletesOver(old));
+    const row = withDeletes(coexistingValuesOf(onceOf(becomes)), deletesOver(becomes));
     const was = known?.is ?? conflictState(this.#sha256, keyHash, before);
     const is = conflictState(this.#sha256, keyHash, row);
     if (is.id === null && row.cells.size + findCells(becomes, "expiry").length === becomes.cells.size)
@@ -74,10 +75,12 @@ export class ConflictTracker {
     // A writer that changes another field, or an undisputed value, didn't open or resolve the conflict.
     if (known) Object.assign(known, was.id === is.id ? { is } : { is, writer: entry, isAsked: false });
     else this.#tracked.set(id, { key: { bucket, key }, was, is, writer: entry, isAsked: false });
+    const deletes = [...row.cells.values()].filter((cell) => isDelete(cell) && !old.cells.has(dotKey(cell.dot)));
+    const deleteId = deletes[0] && conflictId(this.#sha256, keyHash, [{ cells: deletes.slice(0, 1) }]);
     const body =
       was.id === is.id
         ? null
-        : journalRecord({ before, row, was, is, entry, life: lifeOf(old), duplicates: old.copies });
+        : journalRecord({ before, row, was, is, entry, life: lifeOf(old), duplicates: old.copies, deleteId });
     if (body) this.#records.push({ key: { bucket, key }, body });
   }
 
@@ -125,7 +128,7 @@ export class ConflictTracker {
 /** Readers see a part of the cells that writers see. This check spares finding out which counts are live, which is slow
  *  for a counter that many runs have incremented. */
 function mayConflict(row: Row): boolean {
-  return conflictsOf(coexistingValuesOf(withoutHidden(row))).length > 0;
+  return deletesOver(row).length > 0 || conflictsOf(coexistingValuesOf(withoutHidden(row))).length > 0;
 }
 
 function byOf({ actor, stamp, requestId }: Writer): NonNullable<ConflictChange["by"]> {

@@ -69,6 +69,7 @@ interface Stored extends RowKey {
  *  besides, the one with a disk. Entries pass to others only when a test calls `receiveFrom`. */
 export class MemoryReplica implements ReplicaApi {
   readonly historyFloors: ReplicaApi["historyFloors"] = { hidesWrite: () => false };
+  readonly deletedValues: ReplicaApi["deletedValues"] = { find: async () => [] };
   readonly stock: ReplicaApi["stock"] = {
     problems: () => ({ records: [], hasMore: false }),
     reclaim: async () => ({ count: 0, counters: [] }),

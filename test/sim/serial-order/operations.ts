@@ -320,6 +320,8 @@ export interface Start {
   readonly name: string;
   readonly kind: Kind;
   readonly writes: readonly Operation[];
+  /** The record is under a schema that requires the field `name`. */
+  readonly hasSchema?: true;
 }
 
 const viaHttp = (write: HttpWrite): readonly [Operation[], Operation[]] => [
@@ -361,4 +363,10 @@ export const STARTS: readonly Start[] = [
     { name, kind, writes: plain },
     { name: `${name} for 5 h`, kind, writes: withEnd },
   ]),
+  ...STORED.filter(([name]) => name === "register" || name === "map").map(([name, kind, [writes]]) => ({
+    name: `${name} with a required name`,
+    kind,
+    writes,
+    hasSchema: true as const,
+  })),
 ];

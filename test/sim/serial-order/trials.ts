@@ -1,7 +1,8 @@
+import { founded } from "../homes.ts";
 import { ONE_NODE, withRedis } from "../../api/redis/cluster.ts";
 import { type SimCluster, THREE_REGIONS } from "../cluster.ts";
 import { DEVICE_KEYS } from "../phone.ts";
-import { type Clients, clientsAt, readOverHttp, readOverRedis, syncDevice } from "./clients.ts";
+import { type Clients, clientsAt, readOverHttp, readOverRedis, syncDevice, BUCKET } from "./clients.ts";
 import type { Operation, Send, Start } from "./operations.ts";
 
 // Applies thousands of lists of operations in one cluster, each to a key of its own: one after the other at a single
@@ -45,11 +46,24 @@ async function forAll<T extends Trial>(items: readonly T[], work: (item: T) => P
 
 const uses = ({ operations }: Trial, via: Operation["via"]): boolean => operations.some((one) => one.via === via);
 
+const UNDER_SCHEMA = "s";
+const SCHEMA = JSON.stringify({ type: "object", required: ["name"] });
+
+async function setSchemas({ cluster, http }: Clients): Promise<void> {
+  await founded(cluster);
+  for (const prefix of [DEVICE_KEYS, "k"]) {
+    const { status, text } = await http("PUT", `/v1/schemas/${BUCKET}?prefix=${prefix}${UNDER_SCHEMA}`, SCHEMA);
+    if (status !== 200) throw new Error(`the schema can't be set: ${text}`);
+  }
+  await cluster.kernel.sleep(2_000);
+}
+
 /** Writes the starting records. Devices receive only the keys that they edit. */
 async function begin(clients: Clients, trials: readonly Trial[]): Promise<Running[]> {
+  if (trials.some(({ start }) => start.hasSchema)) await setSchemas(clients);
   const running = trials.map((trial, at) => ({
     ...trial,
-    key: `${uses(trial, "device") ? DEVICE_KEYS : "k"}${at}`,
+    key: `${uses(trial, "device") ? DEVICE_KEYS : "k"}${trial.start.hasSchema ? UNDER_SCHEMA : ""}${at}`,
     refusals: [],
   }));
   const create = async ({ start, key }: Running): Promise<void> => {

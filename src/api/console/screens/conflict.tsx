@@ -128,6 +128,7 @@ function Place({ table, picks, pick, typed, onType }: PlaceProps) {
       <h2>
         {name}
         {kind === "clash" && ": values of several types"}
+        {kind === "deleted" && ": deleted on one side, and edited on another"}
       </h2>
       <Table label={`${name}, side by side`} heads={["field", ...(hasBefore ? ["before"] : []), ...names]} isStacked>
         <tr>
@@ -188,7 +189,7 @@ const WHY_NO_BASE = {
 
 /** Names the sides by their regions. If several sides are from one region, they also get a number. */
 function namesOf(siblings: readonly SiblingView[]): string[] {
-  const regions = siblings.map(({ dots: [dot] }) => dot?.region ?? dot?.node ?? "?");
+  const regions = siblings.map(({ dots: [dot], deleted }) => `${dot?.region ?? dot?.node ?? "?"}${deleted ? " (deleted)" : ""}`);
   return regions.map((region, i) => {
     const earlierCount = regions.slice(0, i).filter((other) => other === region).length;
     return earlierCount === 0 ? region : `${region} ${earlierCount + 1}`;

@@ -18,7 +18,7 @@ import {
 const place = z
   .object({
     path,
-    kind: z.enum(["siblings", "clash"]),
+    kind: z.enum(["siblings", "clash", "deleted"]),
     types: z.array(type),
     shown: z.string().nullable().openapi({
       description: "The dot of the winning value. Null if a read returns all values, or a value derived from them.",

@@ -44,6 +44,7 @@ export const sibling = z
     engine: z.string().optional().openapi({ description: "The library of a document: yjs or automerge." }),
     value: value.optional(),
     contentType: z.string().optional(),
+    deleted: z.literal(true).optional().openapi({ description: "This side of a conflict has deleted the record." }),
     dots: z.array(dot),
   })
   .openapi("Sibling");

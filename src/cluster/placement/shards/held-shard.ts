@@ -1,3 +1,4 @@
+import { requiredFieldsOf } from "../../../core/metadata/required-fields.ts";
 import type { Policies } from "../../../core/conflicts/policy.ts";
 import { type Holders, isInside, nodesOf } from "../../../core/metadata/homes.ts";
 import { type ControlState, ttlsOf } from "../../../core/metadata/state.ts";
@@ -241,6 +242,7 @@ export class HeldShard {
     const { env, config } = this.#parts;
     const holders = holdersOf(state, this.shard);
     if (state.buckets !== this.#followed?.buckets) owners.ttls = ttlsOf(state);
+    owners.requiredFields = requiredFieldsOf(state);
     this.#followed = state;
     if (this.role !== "left") this.role = roleIn(holders, node);
     owners.past = state;

@@ -1,0 +1,53 @@
+import { compareDots, dotKey } from "./dot.ts";
+import type { Plan } from "./exact-removal.ts";
+import { type Cell, findCells, isTombstone, type Row, type TombstoneCell } from "./row.ts";
+import { EMPTY_TOMBSTONE } from "./tombstone.ts";
+import { idOfText } from "./value-id.ts";
+
+// A delete removes only what it saw, so a concurrent edit leaves a *remainder*: {"done":true} of a task. If the record's
+// schema has required fields, both orders of the two end with no record, because the edit alone can't create one. So
+// readers must not see the remainder (I16).
+//
+// The delete of such a record leaves a tombstone that lists the required fields. While the row has that tombstone,
+// its values are a remainder if they lack one of those fields. A merge patch stores the whole value, but its author has
+// sent only a part, so it counts as an edit too.
+//
+// Only readers are affected (replica/expiry/expiry-filter.ts). The values stay in the row as a conflict, and move with
+// it. The next write that adds a value has passed the schema, and removes the tombstone. A tombstone without a remainder
+// is collected like any other.
+
+/** The tombstones of the deletes that have listed required fields. */
+export function deletesWithRequiredFields(row: Row): TombstoneCell[] {
+  return findCells(row, "tombstone")
+    .filter(isTombstone)
+    .filter(({ content }) => content.required !== undefined);
+}
+
+/** True if these values are only edits of a record that one of the deletes has removed. */
+export function isRemainder(values: readonly Cell[], deletes: readonly TombstoneCell[]): boolean {
+  if (values.length === 0 || deletes.length === 0 || !values.every(isEdit)) return false;
+  const fields = new Set(values.flatMap(({ path: [field] }) => field ?? []));
+  const ids = new Set([...fields].map(idOfText));
+  return deletes.some(({ content }) => content.required?.some((id) => !ids.has(id)));
+}
+
+function isEdit({ path, content }: Cell): boolean {
+  return path.length > 0 || (content.kind === "register" && content.isPatch === true);
+}
+
+/** Adds the tombstone to the plan of a delete, in place of those of earlier deletes. */
+export function withRequiredFields<T extends Plan>(stored: Row, plan: T, fields: readonly string[]): T {
+  const required = [...new Set(fields.map(idOfText))].sort((a, b) => a - b);
+  const tombstone = { path: [], content: { ...EMPTY_TOMBSTONE, required } };
+  // A later write may remove the entry's last dot (exact-removal.ts).
+  const others = plan.adds.length > 0 ? plan.adds : [{ path: [], content: EMPTY_TOMBSTONE }];
+  return { ...withoutEarlierDeletes(stored, plan), adds: [tombstone, ...others] };
+}
+
+/** Lets a plan remove the tombstones that list required fields. */
+export function withoutEarlierDeletes<T extends Plan>(stored: Row, plan: T): T {
+  const deletes = deletesWithRequiredFields(stored);
+  if (deletes.length === 0) return plan;
+  const dots = new Map([...plan.removes, ...deletes.map(({ dot }) => dot)].map((dot) => [dotKey(dot), dot]));
+  return { ...plan, removes: [...dots.values()].sort(compareDots) };
+}
