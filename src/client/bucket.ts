@@ -2,6 +2,7 @@ import { changesOf } from "./changes.ts";
 import { type BucketName, type Codec, decoded, encoded } from "./codec.ts";
 import { StarlingError } from "./errors.ts";
 import { refused, toJson } from "./json.ts";
+import { type Digits, opsWithDigits } from "./large-integers.ts";
 import { FILE_HOST, withUploads } from "./online-files.ts";
 import type { Op } from "./op.ts";
 import { checkListOptions, checkNoMore, checkNoTerms, checkObject, checkPlainOptions, checkPrefix } from "./options.ts";
@@ -11,7 +12,7 @@ import type { Place } from "./routes.ts";
 import type { ReadOptions, Transport } from "./transport.ts";
 import type { ChangesOptions, RecordOptions, WriteOptions } from "./types.ts";
 import { watch } from "./watch.ts";
-import { checkTtl, conditionOf, WITHOUT_VALUE, write } from "./write.ts";
+import { checkTtl, conditionOf, digitsOf, WITHOUT_VALUE, write } from "./write.ts";
 
 // A handle for one bucket: atomic batches, reads of many keys, and scans that follow cursors. It is untyped here; the public types are in
 // types.ts.
@@ -24,7 +25,7 @@ interface Item extends Place, ReturnType<typeof conditionOf> {
   readonly ttl?: string;
 }
 
-type Draft = Omit<Item, "action">;
+type Draft = Omit<Item, "action"> & { readonly digits?: Digits | undefined };
 
 /** A condition applies to the record as it was before the edit, so a record can have only one condition. */
 function checkOneCondition(earlier: Draft, { ifMatch, ifNoneMatch }: ReturnType<typeof conditionOf>): void {
@@ -35,8 +36,8 @@ function checkOneCondition(earlier: Draft, { ifMatch, ifNoneMatch }: ReturnType<
 }
 
 /** @param editTtl the TTL of the whole edit, which doesn't apply to the records that the edit deletes */
-function itemOf({ ops: given = [], ttl: itemTtl, ...item }: Draft, editTtl?: string, codec?: Codec): Item {
-  const ops = encoded(codec, item.key, given);
+function itemOf({ ops: given = [], ttl: itemTtl, digits, ...item }: Draft, editTtl?: string, codec?: Codec): Item {
+  const ops = opsWithDigits(encoded(codec, item.key, given), digits);
   const ttl = itemTtl ?? editTtl;
   checkTtl(ttl);
   if (!ops.some(({ op }) => op === "delete")) return { action: "ops", ...item, ops, ...(ttl && { ttl }) };
@@ -66,6 +67,7 @@ export function bucketOf(transport: Transport, name: BucketName): unknown {
             const itemOptions = {
               ...(itemTtl !== undefined && { ttl: itemTtl }),
               ...conditionOf(onlyIf, { bucket, key }),
+              ...(onlyIf && { digits: digitsOf(onlyIf) }),
             };
             const earlier = begun.get(key);
             if (earlier && onlyIf !== undefined) checkOneCondition(earlier.draft, itemOptions);

@@ -1,6 +1,7 @@
 import { type BucketName, type Codec, decoded, encoded } from "./codec.ts";
 import { fromBase64 } from "./headers.ts";
 import { checkValue, refused, toJson } from "./json.ts";
+import { type Digits, digitsIn, opsWithDigits, withDigits } from "./large-integers.ts";
 import { merged } from "./merge.ts";
 import { download, FILE_HOST, withUploads } from "./online-files.ts";
 import type { Op } from "./op.ts";
@@ -10,21 +11,21 @@ import { type Files, recorded, takenBy } from "./recorder.ts";
 import type { Place } from "./routes.ts";
 import type { FirstToken, ReadOptions, Transport } from "./transport.ts";
 import type { AttachedFile, DownloadOptions, EditOptions, Snapshot, WriteOptions } from "./types.ts";
-import { conditionOf, placeOfRead, WITHOUT_VALUE, type Write, write } from "./write.ts";
+import { conditionOf, digitsOf, digitsOfRead, placeOfRead, WITHOUT_VALUE, type Write, write } from "./write.ts";
 
 // A handle for one record. A read keeps its causal context, so that a write based on it replaces only the siblings that it saw.
 
 const SIBLINGS_TYPE = "application/vnd.starling.siblings+json";
 
 /** `{ $b64, contentType }` stands for bytes, as it does in an edit. */
-function bodyOf(value: unknown): { readonly body: string | ArrayBuffer; readonly type: string } {
+function bodyOf(value: unknown, digits?: Digits): { readonly body: string | ArrayBuffer; readonly type: string } {
   const {
     $b64,
     contentType = "application/octet-stream",
     ...more
   } = (typeof value === "object" ? (value ?? {}) : {}) as { $b64?: unknown; contentType?: string };
   if (typeof $b64 !== "string" || Object.keys(more).length > 0)
-    return { body: toJson(value), type: "application/json" };
+    return { body: withDigits(toJson(value), digits), type: "application/json" };
   try {
     return { body: fromBase64($b64).buffer, type: contentType };
   } catch {
@@ -38,6 +39,13 @@ interface RecordView {
   readonly siblings: readonly { readonly value: unknown }[];
   readonly conflict: string;
   readonly context: string;
+}
+
+/** What a write takes from the read that it is based on. */
+interface BasedOn {
+  readonly context?: string | undefined;
+  readonly first?: FirstToken | undefined;
+  readonly digits?: Digits;
 }
 
 type Change = (value: never) => unknown;
@@ -108,7 +116,8 @@ export class Record {
   async #snapshot(options?: ReadOptions, first?: FirstToken): Promise<Snapshot<unknown>> {
     const response = await this.#read("view=record", options, first);
     const exists = response.status !== 404;
-    const view = exists ? ((await response.json()) as Partial<RecordView>) : {};
+    const text = exists ? await response.text() : "{}";
+    const [view, digits] = [JSON.parse(text) as Partial<RecordView>, digitsIn(text)];
     const context = view.context ?? response.headers.get("starling-context") ?? undefined;
     // A write without a context would replace values that this read hasn't seen. A condition refuses the write instead.
     const guarded = (more?: WriteOptions): WriteOptions | undefined =>
@@ -121,16 +130,18 @@ export class Record {
       conflict: view.conflict ?? null,
       // A compressing proxy makes the ETag weak, and a weak ETag never matches.
       tag: exists ? (response.headers.get("etag")?.replace(/^W\//, "") ?? null) : null,
-      set: (value, more) => this.set(value, guarded(more), context, first),
+      set: (value, more) => this.set(value, guarded(more), { context, first, digits }),
     };
     placeOfRead.set(snapshot.set, this.#place);
+    digitsOfRead.set(snapshot.set, digits);
     return snapshot;
   }
 
-  async set(value: unknown, options?: WriteOptions, context?: string, first?: FirstToken): Promise<void> {
+  async set(value: unknown, options?: WriteOptions, read: BasedOn = {}): Promise<void> {
+    const { context, first, digits = digitsOf(options?.onlyIf) } = read;
     checkValue(value);
     const [op] = encoded(this.#codec, this.#place.key, [{ op: "assign", value }]);
-    const { body, type } = bodyOf(op?.value);
+    const { body, type } = bodyOf(op?.value, digits);
     await this.#replace(
       { method: "PUT", body, first, headers: { "content-type": type, "starling-context": context } },
       options,
@@ -154,7 +165,8 @@ export class Record {
     const [ops, files] = this.#recorded(change);
     const headers = returnsValue ? {} : WITHOUT_VALUE;
     const items = [{ ...this.#place, ops, ttl: options.ttl, ...conditionOf(options.onlyIf, this.#place) }];
-    const request = { method: "POST", body: toJson({ ops }), headers, needsSession: this.#transport.needs.note(items) };
+    const body = toJson({ ops: opsWithDigits(ops, digitsOf(options.onlyIf)) });
+    const request = { method: "POST", body, headers, needsSession: this.#transport.needs.note(items) };
     const place = options.onlyIf === undefined ? this.#place : undefined;
     const response = await this.#transport.inTurn(items, (first) =>
       withUploads(this.#transport, items, files, { place, first }, () =>

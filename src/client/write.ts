@@ -1,5 +1,6 @@
 import { utf8Header } from "./headers.ts";
 import { refused } from "./json.ts";
+import type { Digits } from "./large-integers.ts";
 import { checkWriteOptions } from "./options.ts";
 import type { Place } from "./routes.ts";
 import type { Placed, Transport } from "./transport.ts";
@@ -57,6 +58,13 @@ export function headerOfKey(key: unknown): string | undefined {
 /** Which record each read came from. All absent records have the same tag, so a node can't detect a condition that was read from another
  *  record. The map's key is the read's `set` function, because copies of the read have it too. */
 export const placeOfRead = new WeakMap<object, Place>();
+
+/** The large integers of each read, by the same key. */
+export const digitsOfRead = new WeakMap<object, Digits>();
+
+export function digitsOf(onlyIf: Condition | undefined): Digits | undefined {
+  return digitsOfRead.get((onlyIf as Snapshot<unknown> | undefined)?.set as object);
+}
 
 /** Converts `onlyIf` to the names that batches and headers use. */
 export function conditionOf(

@@ -164,3 +164,19 @@ test("send refuses a body that fetch would change or leave out", async () => {
     });
   expect(asked).toEqual([]);
 });
+
+test("a write that is based on a read keeps the digits of large integers, or is refused if it can't tell them apart", async () => {
+  const { node, starling } = await served();
+  const record = starling.bucket("b").at("k");
+  const stored = async (): Promise<string> => (await node.call("GET", "/v1/kv/b/k")).text();
+  const reverse = (): Promise<unknown> => record.update(([list]) => (list as unknown[]).toReversed());
+  const list = ["-1234567890123450123", '"1234567890123450000"', "0.5", '{"id":1234567890123450123}', "9007199254740993"];
+  await node.call("PUT", "/v1/kv/b/k", { body: `[${list}]`, headers: JSON_TYPE });
+  await reverse();
+  expect(await stored()).toBe(`[${list.toReversed()}]`);
+
+  const close = "[1234567890123450123,1234567890123450124]";
+  await node.call("PUT", "/v1/kv/b/k", { body: close, headers: JSON_TYPE });
+  await expect(reverse()).rejects.toMatchObject({ slug: "lossy-number" });
+  expect(await stored()).toBe(close);
+});
