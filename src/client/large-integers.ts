@@ -1,8 +1,8 @@
 import { refused, toJson } from "./json.ts";
 import type { Op } from "./op.ts";
 
-// JavaScript rounds integers beyond 2^53, such as the 64-bit ids of other programs. A write that is based on a read gets
-// the digits back that the read has rounded:
+// JavaScript rounds integers beyond 2^53, such as the 64-bit ids of other programs. A write that is based on a read
+// gets the digits back that the read has rounded:
 //
 //   stored    {"id":1234567890123450123,"name":"a"}
 //   given     { id: 1234567890123450000, name: "b" }
@@ -29,11 +29,11 @@ export function withDigits(json: string, digits: Digits | undefined): string {
   return json.replace(STRINGS_AND_NUMBERS, (token) => {
     const exact = digits.get(+token);
     if (exact !== null) return exact ?? token;
-    throw refused(`JavaScript rounds different integers of this record to ${token}: store them as text`, "lossy-number");
+    throw refused(`JavaScript rounds several integers of this record to ${token}: store them as text`, "lossy-number");
   });
 }
 
-/** The same for the values that operations assign. Nodes keep all digits only of a value that is given as exact text. */
+/** The same for the values that operations assign. Nodes keep all digits only in a value that is sent as text. */
 export function opsWithDigits(ops: readonly Op[], digits: Digits | undefined): readonly Op[] {
   if (!digits?.size) return ops;
   return ops.map((op) => {

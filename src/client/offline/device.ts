@@ -169,6 +169,8 @@ export interface Saw {
   readonly isNew?: boolean;
   /** For each operation that replaces a JSON value, the members that it changes. Null if an upgrade has moved the operation. */
   readonly changed: readonly (readonly Path[] | null | undefined)[];
+  /** The received integers beyond 2^53 that the operations have in rounded form. */
+  readonly digits?: readonly string[];
   /** For each operation, the names of the received values that it removes or replaces. Absent if there are too many. */
   readonly names?: readonly (readonly string[])[] | undefined;
   /** For each operation that removes what didn't show: those elements, or else true. */

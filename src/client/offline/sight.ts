@@ -7,6 +7,7 @@ import type { Edit, Part, Refusal, Saw } from "./device.ts";
 import { type Pending, partsOf } from "./edit-index.ts";
 import type { LocalStore } from "./local-store.ts";
 import { rangesIn, rangesLeft, sawEdit } from "./names.ts";
+import { digitsSeenBy } from "./seen-digits.ts";
 import { type Item, itemsOf, meets, withPart } from "./values.ts";
 
 // What the author of an edit saw. The edit stores this, so that it removes exactly those values however late it arrives.
@@ -128,6 +129,7 @@ function sawOf(store: LocalStore, part: Part, id: number): Saw {
     expires: store.hides(key) ? undefined : expiresOf(store, part),
     isNew,
     changed: ops.map((op) => changedBy(store, part, op)),
+    ...digitsSeenBy(store, part),
     unseen: unseenBy(part, shown),
     ...(fits && { names, shown: all }),
     own: ownIds(store, key),

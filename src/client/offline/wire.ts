@@ -1,11 +1,12 @@
+import { opsWithDigits } from "../large-integers.ts";
 import { placeOf } from "../places.ts";
 import { assignedBy, sentMsOf } from "./ages.ts";
 import type { Attempt } from "./batch.ts";
-import type { Part } from "./device.ts";
 import { type Pending, partsOf } from "./edit-index.ts";
 import { isInMark } from "./journal.ts";
 import type { LocalStore } from "./local-store.ts";
 import { idIn, sawEdit } from "./names.ts";
+import { digitsOfSaw } from "./seen-digits.ts";
 import { meets, ownCounts, withPart } from "./values.ts";
 
 // The format of a batch (docs/reference/sync-protocol.md, Offline edits). Each part of an edit is one item.
@@ -21,7 +22,8 @@ export function bodyOf(store: LocalStore, bucket: string, { edits, retryAgeMs }:
   };
 }
 
-function itemOf(bucket: string, { key, ops, ttl, onlyIf }: Part): object {
+function itemOf(bucket: string, { key, ops: given, ttl, onlyIf, saw }: Pending): object {
+  const ops = opsWithDigits(given, digitsOfSaw(saw));
   const action = ops[0]?.op === "delete" ? { action: "delete" } : { action: "ops", ops, ttl };
   return { ...action, bucket, key, ifMatch: onlyIf && "*" };
 }

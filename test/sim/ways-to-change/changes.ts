@@ -49,7 +49,7 @@ async function read(clients: Clients, key: string): Promise<{ text: string; head
 
 /** What a write takes from a plain read: the header of its request, and that of the read's response. */
 const BASES = { ifMatch: ["if-match", "etag"], context: ["starling-context", "starling-context"] } as const;
-export type Basis = keyof typeof BASES;
+type Basis = keyof typeof BASES;
 
 /** Stands for the value that was read, with another name. */
 export const EDITED = "EDITED";
@@ -104,7 +104,7 @@ export const afterResolving =
 const exported = async (clients: Clients, key: string): Promise<string> =>
   (await send(clients, `GET /v1/export?bucket=${BUCKET}&prefix=${key}`)).text.trim();
 
-export type Importer = (clients: Clients, line: string) => Promise<unknown>;
+type Importer = (clients: Clients, line: string) => Promise<unknown>;
 
 export const IMPORTERS: Readonly<Record<"http" | "client" | "cli", Importer>> = {
   http: (clients, line) => send(clients, "POST /v1/import", line, { "content-type": "application/x-ndjson" }),

@@ -65,7 +65,7 @@ export const PROGRAM_PARTS: ProgramParts = {
   openRestoring: notHere,
 };
 
-/** Runs a command of the CLI, and throws what it has printed if it fails. It needs `Clients.fetch` as the global one. */
+/** Runs a command of the CLI, and throws its output if it fails. The global `fetch` must be `Clients.fetch`. */
 export async function starling(...words: string[]): Promise<void> {
   let printed = "";
   const spies = [process.stdout, process.stderr].map((stream) =>

@@ -1,14 +1,14 @@
 import type { Command } from "commander";
+import { batchSchema } from "../../../src/api/http/handler/schemas.ts";
 import { KEY_COMMANDS } from "../../../src/api/redis/key-commands/table.ts";
 import { PROGRAM_COMMANDS } from "../../../src/api/redis/programs/table.ts";
 import { BUCKET_HANDLERS, OBJECT_HANDLERS } from "../../../src/api/s3/operations/dispatch.ts";
-import { batchSchema } from "../../../src/api/http/handler/schemas.ts";
 import { makeProgram } from "../../../src/cli/program.ts";
 import { BUCKET } from "../serial-order/clients.ts";
 import { connected } from "./changes.ts";
 import { type Clients, PROGRAM_PARTS, send } from "./clients.ts";
 
-// The product's own lists of its entry points. Each entry has a row in ways.ts, or is listed here with the reason why not.
+// The product's own lists of its entry points. Each entry has a row in ways.ts, or is listed here with a reason.
 
 interface OpenApi {
   readonly paths: Record<string, Record<string, { readonly operationId: string }>>;
@@ -94,16 +94,16 @@ export const WITHOUT_ROW: Readonly<Record<string, readonly string[]>> = {
     ...listed(
       "http",
       `putTable, deleteTable, putAutopilot, putText, deleteText, putPolicyOfCluster, putPolicy, deletePolicy,
-       putBucketSettings, deleteBucketSettings, cancelDrop, putBucketKey, putDefaultKey, createJoinToken, revokeJoinToken,
-       putSchema, deleteSchema, changeGossipKeys, reloadSettings, putNetwork, createToken, renewToken, revokeToken, putRole,
-       deleteRole, putIssuer, deleteIssuer, enableSecurity, rotateSecurity, finalizeSecurity, putLimits, deleteLimits,
-       logIn, logOut`,
+       putBucketSettings, deleteBucketSettings, cancelDrop, putBucketKey, putDefaultKey, createJoinToken,
+       revokeJoinToken, putSchema, deleteSchema, changeGossipKeys, reloadSettings, putNetwork, createToken,
+       renewToken, revokeToken, putRole, deleteRole, putIssuer, deleteIssuer, enableSecurity, rotateSecurity,
+       finalizeSecurity, putLimits, deleteLimits, logIn, logOut`,
     ),
     ...listed(
       "s3 bucket",
       `PUT versioning, PUT acl, PUT cors, DELETE cors, PUT lifecycle, DELETE lifecycle, PUT ownershipControls,
-       DELETE ownershipControls, PUT policy, DELETE policy, PUT publicAccessBlock, DELETE publicAccessBlock, PUT tagging,
-       DELETE tagging`,
+       DELETE ownershipControls, PUT policy, DELETE policy, PUT publicAccessBlock, DELETE publicAccessBlock,
+       PUT tagging, DELETE tagging`,
     ),
     ...listed("cli", "config, apply, reload, keys, policy, bucket, token, role, issuer, security, limits, table, schema"),
     "cli kv ttl",
@@ -111,11 +111,11 @@ export const WITHOUT_ROW: Readonly<Record<string, readonly string[]>> = {
   "operates the cluster, and copies stored values as they are": [
     ...listed(
       "http",
-      `takeSnapshot, beginMaintenance, endMaintenance, joinCluster, inviteNode, leaveCluster, removeMember, drainNode,
-       cancelDrain, decommissionNode, removeNode, cancelOperation, finalizeUpgrade, syncNow, startRepair, acceptLoss,
-       reclaimStock, offerEntries, setHome, removeHome, setRouting, moveBucket, pauseMove, resumeMove, cancelMove,
-       rebalance, moveShard, pauseRebalance, resumeRebalance, cancelRebalance, startBackup, deleteClusterNodesIdElsewhere,
-       postClusterMaintenanceEnableElsewhere, postClusterMaintenanceDisableElsewhere`,
+      `takeSnapshot, beginMaintenance, endMaintenance, joinCluster, inviteNode, leaveCluster, removeMember,
+       drainNode, cancelDrain, decommissionNode, removeNode, cancelOperation, finalizeUpgrade, syncNow, startRepair,
+       acceptLoss, reclaimStock, offerEntries, setHome, removeHome, setRouting, moveBucket, pauseMove, resumeMove,
+       cancelMove, rebalance, moveShard, pauseRebalance, resumeRebalance, cancelRebalance, startBackup,
+       deleteClusterNodesIdElsewhere, postClusterMaintenanceEnableElsewhere, postClusterMaintenanceDisableElsewhere`,
     ),
     ...listed(
       "cli",

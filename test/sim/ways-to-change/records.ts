@@ -25,13 +25,13 @@ export type Kind =
   | "object";
 
 export const OBJECTS = "objects";
-export const INT64 = "1234567890123450123";
+const INT64 = "1234567890123450123";
 const FILE = "the bytes of a photo";
 const TTL = "?ttl=5h";
 /** The two concurrent values get their TTLs less than this far apart, and all ways run later than this. */
-export const SAME_EXPIRY_MS = 2_000;
+const SAME_EXPIRY_MS = 2_000;
 
-export type Write = (clients: Clients, node: string, key: string) => Promise<void>;
+type Write = (clients: Clients, node: string, key: string) => Promise<void>;
 
 interface Start {
   /** The texts by which each part is recognized. */
@@ -82,7 +82,7 @@ const mapWith = (...more: object[]): Start => ({
   concurrent: [namesOf("hidden"), namesOf("shown")],
 });
 
-export const STARTS: Readonly<Record<Kind, Start>> = {
+const STARTS: Readonly<Record<Kind, Start>> = {
   register: {
     parts: { ...IN_JSON, hidden: ["hidden-name"] },
     base: [],

@@ -60,7 +60,7 @@ const HTTP: readonly Way[] = [
   ["http putRecord", "register", NOTHING, http("PUT /v1/kv/PATH", NEW)],
   ["http putRecord, If-Match", "register", ALL, http("PUT /v1/kv/PATH", EDITED, { basis: "ifMatch" })],
   ["http putRecord, context", "register", ALL, http("PUT /v1/kv/PATH", EDITED, { basis: "context" })],
-  ["http putRecord, context and TTL", "register", BUT_TTL, http("PUT /v1/kv/PATH?ttl=1h", EDITED, { basis: "context" })],
+  ["http putRecord, context, TTL", "register", BUT_TTL, http("PUT /v1/kv/PATH?ttl=1h", EDITED, { basis: "context" })],
   ["http deleteRecord", "register", NOTHING, http("DELETE /v1/kv/PATH")],
   ["http deleteRecord", "map", NOTHING, http("DELETE /v1/kv/PATH")],
   ["http deleteRecord, If-Match", "register", ONLY_UNSEEN, http("DELETE /v1/kv/PATH", undefined, { basis: "ifMatch" })],
@@ -241,14 +241,16 @@ const CLIENTS: readonly Way[] = [
 
 type OfflineChange = Parameters<typeof offline>[0];
 const setOffline: OfflineChange = (copy, { register }) => copy.at(register).set({ ...copy.at(register).now, ...NEW });
+const setOfflineTwice: OfflineChange = (copy, keys) => setOffline(copy, keys).then(() => setOffline(copy, keys));
 const editInfoOffline: OfflineChange = (copy, { map }) =>
   copy.at(map).edit((it) => it.info.set({ ...copy.at(map).now?.info, ...NEW }));
 
 // A device receives all concurrent values, and shows them as `siblings`.
 const OFFLINE: readonly Way[] = [
-  ["offline record set", "register", { hidden: false, unknown: true }, offline(setOffline)],
+  ["offline record set", "register", { ...unchecked("ttl"), hidden: false }, offline(setOffline)],
+  ["offline record set, twice", "register", { ...unchecked("ttl"), hidden: false }, offline(setOfflineTwice)],
   ["offline record edit", "map", BUT_HIDDEN, offline((copy, { map }) => copy.at(map).edit((it) => it.name.set("new")))],
-  ["offline record edit, a field that was read", "map", unchecked("int64"), offline(editInfoOffline)],
+  ["offline record edit, a field that was read", "map", ALL, offline(editInfoOffline)],
   ["offline record delete", "map", NOTHING, offline((copy, { map }) => copy.at(map).delete())],
   ["offline edit", "map", ALL, offline((copy, { map }) => copy.edit((at) => at(map).n.increment()))],
 ];
