@@ -4,7 +4,7 @@ import type { Add } from "../entry.ts";
 import { cellsAfter } from "../live-dots.ts";
 import { tidyDotExpiries } from "../old-formats/dot-expiry-write.ts";
 import { type Cell, EMPTY_ROW, filterRow, findCells, type Row } from "../row.ts";
-import type { ValueId } from "../value-id.ts";
+import { idOfDot, type ValueId } from "../value-id.ts";
 import { type BackOp, type Op, planWrite, type Seen } from "../write.ts";
 import { classifyExpired, type Expired, NOTHING_EXPIRED, TooManyLives } from "./expired-values.ts";
 import { isWholeValue, joinLifetimes, type Lifetime, lifetimeIdsOf, NEW_LIFETIME, writtenMsOf } from "./lifetime.ts";
@@ -101,7 +101,7 @@ function effectOf(draft: Draft): Effect {
   // A delete gives no TTL to concurrent operations, not even the bucket's default.
   if (beginsLifetime && draft.plan.adds.length === 0) return unchanged(own);
   if (wished === undefined) return unchanged(beginsLifetime ? own : running(expiries.lifetimesIn(shown), ttl));
-  const affected = affectedBy(draft);
+  const affected = affectedBy(draft, endMs);
   const before = running(expiries.lifetimesIn(affected), ttl);
   const lifetimes = beginsLifetime ? own : withEnd(before);
   if (before.every((lifetime) => endMs === NEVER && lifetime.endMs === NEVER)) return unchanged(lifetimes);
@@ -115,17 +115,21 @@ function running(lifetimes: readonly Lifetime[], { nowMs }: TtlOptions): Lifetim
 }
 
 /** The values to whose lifetimes the write's TTL applies. A write that replaces the record gives its TTL to what it
- *  replaces, for the sake of concurrent operations. It needn't for a single value, on which no operation builds. */
-function affectedBy({ ttl, seen, shown, beginsLifetime }: Draft): Row {
-  if (seen === "blind") return beginsLifetime ? filterRow(shown, (value) => !isWholeValue(value)) : shown;
+ *  replaces, for the sake of concurrent writes that keep the expiry. For a single value, it needs that second cell only
+ *  to shorten the TTL: a record lasts as long as its last value. */
+function affectedBy({ ttl, seen, shown, expiries, beginsLifetime }: Draft, endMs: number): Row {
+  const isSpared = (value: Cell): boolean => isWholeValue(value) && expiries.endOf(value) <= endMs;
+  if (seen === "blind") return beginsLifetime ? filterRow(shown, (value) => !isSpared(value)) : shown;
   const known = new Set(seen.map(dotKey));
   // Operations replace dots, so a context may name none of a record that its writer saw.
   const { isOfSeenRecord = () => !beginsLifetime } = ttl;
   return filterRow(shown, (value) => {
-    if (isWholeValue(value) && beginsLifetime) return false;
+    if (beginsLifetime && isSpared(value)) return false;
+    if (known.has(dotKey(value.dot))) return true;
+    if (!isWholeValue(value)) return isOfSeenRecord(value);
     // A register that stores no lifetimes has begun one. A merge patch, for example, stores those that it continues.
-    const isNew = isWholeValue(value) && !value.stamp.lifetimes;
-    return known.has(dotKey(value.dot)) || (!isNew && isOfSeenRecord(value));
+    const { lifetimes } = value.stamp;
+    return lifetimes !== undefined && (isOfSeenRecord(value) || seen.some((dot) => lifetimes.includes(idOfDot(dot))));
   });
 }
 

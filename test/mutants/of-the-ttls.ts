@@ -20,5 +20,10 @@ export const ofTheTtls: readonly Mutant[] = [
     "0 * writtenMsOf(value)",
   ]),
   write("ttl-revives-expired-values", rule(/bring back an expired/), ["...dotsOf(revived), ", ""]),
+  write(
+    "shorter-ttl-misses-a-kept-expiry",
+    { tests: "test/sim/scenarios/read-based-writes.test.ts", named: /shorter TTL/ },
+    [" && expiries.endOf(value) <= endMs", ""],
+  ),
   write("ttl-changes-pile-up", rule(/bounded row/), [".slice(0, WAITING_CHANGES_MAX)", ""]),
 ];

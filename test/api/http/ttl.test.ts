@@ -85,7 +85,7 @@ test("operations keep the end, a PUT without one takes it away, and what begins 
 test("a value that was written at the same time without an end stays when the other one's is over", async () => {
   const { headers } = await node.call("PUT", "/v1/kv/ends/s", { body: "seen" });
   const context = { "starling-context": headers.get("starling-context") ?? "" };
-  await node.call("PUT", "/v1/kv/ends/s", { body: "stays", headers: context });
+  await node.call("PUT", "/v1/kv/ends/s?ttl=none", { body: "stays", headers: context });
   const second = await node.call("PUT", "/v1/kv/ends/s?ttl=60s", { body: "ends", headers: context });
   expect(second.headers.get("starling-conflict")).not.toBeNull();
   node.advance(60_000);

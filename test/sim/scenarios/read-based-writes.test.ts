@@ -97,3 +97,19 @@ it("a write with the context of a 404 doesn't get the expiry of a record that it
     await c.kernel.sleep(20_000);
     expect(await valuesIn(c)).toEqual(["lasting"]);
   }));
+
+it("a write that keeps the expiry gets the shorter TTL of a concurrent PUT, as in either order", () =>
+  inCluster(1, async (c) => {
+    await founded(c);
+    await put(c, "eu", "k", "old", "?ttl=1h");
+    await c.converged();
+    const context = (await read(c)).headers.get("starling-context") ?? "";
+    c.cutRegion("eu");
+    await put(c, "eu", "k", "edited", "", { "starling-context": context });
+    await put(c, "us", "k", "brief", "?ttl=60s");
+    c.heal();
+    await c.converged(30_000);
+    expect(await valuesIn(c)).toEqual(["brief", "edited"]);
+    await c.kernel.sleep(60_000);
+    expect(await valuesIn(c)).toEqual([]);
+  }));

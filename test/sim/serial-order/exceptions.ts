@@ -53,14 +53,4 @@ export const EXCEPTIONS: readonly Exception[] = [
     example: "absent register: SET K b KEEPTTL ‖ SETEX K 7200 b",
     excuses: ({ start, result, expected }) => start.writes.length === 0 && withoutTtl(result) === withoutTtl(expected),
   },
-  {
-    name: "KEEPTTL beside a new value with a TTL",
-    reason:
-      "A new value keeps its TTL to itself. To pass it to a concurrent KEEPTTL, each PUT with a TTL would have to " +
-      "store a second cell.",
-    example: "register: SET K b KEEPTTL ‖ SETEX K 7200 b",
-    excuses: ({ operations, result, expected }) =>
-      withoutTtl(result) === withoutTtl(expected) &&
-      [/KEEPTTL/, /^SETEX|^(?:PUT|assign).*ttl=/].every((pattern) => operations.some(({ name }) => pattern.test(name))),
-  },
 ];
