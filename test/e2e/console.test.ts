@@ -170,6 +170,10 @@ describe.skipIf(CHROMIUM === "")("the console in a browser (skipped without chro
     await page.getByLabel("New value").fill('{"pots":4}');
     await page.getByRole("button", { name: "Write" }).click();
     for (const { name } of cluster.nodes) await expect.poll(() => shown(name, "sets/tea"), SLOW).toEqual({ pots: 4 });
+    // The edit has replaced the value that the page showed. The other side's value is still in the conflict.
+    const siblings = await (await fetch(`${cluster.node("ap").url}/v1/kv/shop/sets/tea?siblings`)).json();
+    expect(siblings).toMatchObject({ siblings: { length: 2 } });
+    await put("ap", "sets/tea", { pots: 4 });
     works("changes records in the console");
   });
 

@@ -42,7 +42,7 @@ export const PACKAGES: Readonly<Record<string, Package>> = {
   commander: {
     why: "Commands, options, help",
     insteadOf: "yargs (6 packages), parseArgs (no commands)",
-    where: ["src/cli"],
+    where: ["src/cli", "test/sim/ways-to-change/entries.ts"],
   },
   "csv-parse": {
     why: "CSV of any size, with the line of each row",
@@ -192,6 +192,7 @@ export const PACKAGES: Readonly<Record<string, Package>> = {
       "test/runtime/transport/rpc.test.ts",
       "test/db/schemas/compile.test.ts",
       "test/client/app",
+      "test/sim/ways-to-change/changes.ts",
       "examples",
       "test/e2e/testing.test.ts",
       "src/replica/sync/messages.ts",

@@ -75,7 +75,9 @@ export const patch = (change: object, basis?: Basis): Change =>
 export function batch(item: Record<string, unknown>, basis?: Basis): Change {
   return async (clients, key) => {
     const { text, header } = await read(clients, key);
-    const value = item.value === EDITED && { value: { $b64: false, text: edited(text), contentType: "application/json" } };
+    const value = item.value === EDITED && {
+      value: { $b64: false, text: edited(text), contentType: "application/json" },
+    };
     const items = [{ bucket: BUCKET, key, ...item, ...value, ...(basis && { [basis]: header(BASES[basis][1]) }) }];
     const reply = await send(clients, "POST /v1/batch", { items });
     if (JSON.parse(reply.text).results[0].problem) throw new Error(reply.text);
@@ -159,7 +161,9 @@ export function s3(line: string, body?: string, headers: Record<string, string> 
     const [method, query = ""] = line.split(" ");
     const path = query === "?delete" ? `/${OBJECTS}` : `/${OBJECTS}/${key}`;
     const named = Object.fromEntries(Object.entries(headers).map(([name, text]) => [name, text.replace("KEY", key)]));
-    const reply = await clients.simulate(() => clients.s3.ask(`${method} ${path}${query}`, body?.replace("KEY", key), named));
+    const reply = await clients.simulate(() =>
+      clients.s3.ask(`${method} ${path}${query}`, body?.replace("KEY", key), named),
+    );
     if (reply.status >= 300) throw new Error(outcomeOf(reply));
   };
 }
@@ -188,7 +192,7 @@ export const connected = ({ fetch }: Clients): Starling => connect({ nodes: [NOD
 
 /** The same key under each of its types. `hold` is another key. */
 type Named = { readonly [K in keyof Keys]: K };
-const namesOf = (key: string): Named => ({ register: key, map: key, hold: `hold-${key}` }) as Named;
+const namesOf = (key: string): Named => ({ register: key, map: key, hold: `hold-${key}` as string }) as Named;
 
 export const client =
   (change: (bucket: Bucket<Keys>, keys: Named) => Promise<unknown>): Change =>
@@ -200,7 +204,8 @@ export function declared(kind: "register" | "map", change: Parameters<typeof cli
   const value = z.object({ name: z.string() });
   const record = kind === "register" ? value : map({ name: z.string(), info: value });
   const app = defineApp({ buckets: { [BUCKET]: { records: { "dev-": record } } } });
-  return (clients, key) => change(connected(clients).bucket(app.buckets[BUCKET]) as unknown as Bucket<Keys>, namesOf(key));
+  return (clients, key) =>
+    change(connected(clients).bucket(app.buckets[BUCKET]) as unknown as Bucket<Keys>, namesOf(key));
 }
 
 export const offline =

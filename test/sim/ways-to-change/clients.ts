@@ -3,11 +3,11 @@ import { vi } from "vitest";
 import type { ProgramParts } from "../../../src/cli/program.ts";
 import { runProgram } from "../../../src/cli/run.ts";
 import type { Config } from "../../../src/runtime/config/types.ts";
-import { Client as S3Client, S3 } from "../../api/s3/client.ts";
+import { S3, Client as S3Client } from "../../api/s3/client.ts";
 import { settingsOf } from "../../runtime/config/settings-of.ts";
 import { SimCluster } from "../cluster.ts";
 import { founded } from "../homes.ts";
-import { type Clients as SimClients, clientsAt } from "../serial-order/clients.ts";
+import { clientsAt, type Clients as SimClients } from "../serial-order/clients.ts";
 
 // All interfaces of one simulated node. The client library and the CLI use real timers, which a simulation forbids. So
 // they run outside of it, and the simulation advances only while it serves one of their requests.

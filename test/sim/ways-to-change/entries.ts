@@ -105,7 +105,10 @@ export const WITHOUT_ROW: Readonly<Record<string, readonly string[]>> = {
        DELETE ownershipControls, PUT policy, DELETE policy, PUT publicAccessBlock, DELETE publicAccessBlock,
        PUT tagging, DELETE tagging`,
     ),
-    ...listed("cli", "config, apply, reload, keys, policy, bucket, token, role, issuer, security, limits, table, schema"),
+    ...listed(
+      "cli",
+      "config, apply, reload, keys, policy, bucket, token, role, issuer, security, limits, table, schema",
+    ),
     "cli kv ttl",
   ],
   "operates the cluster, and copies stored values as they are": [

@@ -13,16 +13,7 @@ import type { Clients } from "./clients.ts";
 export type Part = "ttl" | "hidden" | "hiddenElsewhere" | "unknown" | "int64" | "file";
 
 export type Kind =
-  | "register"
-  | "mergeable"
-  | "map"
-  | "stock"
-  | "hash"
-  | "counter"
-  | "flag"
-  | "set"
-  | "document"
-  | "object";
+  "register" | "mergeable" | "map" | "stock" | "hash" | "counter" | "flag" | "set" | "document" | "object";
 
 export const OBJECTS = "objects";
 const INT64 = "1234567890123450123";

@@ -38,9 +38,6 @@ const only = (...kept: Part[]): Keeps => Object.fromEntries(PARTS.map((part) => 
 const allBut = (...replaced: Part[]): Keeps => only(...PARTS.filter((part) => !replaced.includes(part)));
 const ALL = allBut();
 const NOTHING = only();
-/** Checks that all other parts stay. The way loses these parts although it shouldn't. */
-const unchecked = (...lost: Part[]): Keeps =>
-  Object.fromEntries(PARTS.filter((part) => !lost.includes(part)).map((part) => [part, true]));
 /** A plain overwrite of the field `name`, or a write whose author has seen all concurrent values. */
 const BUT_HIDDEN = allBut("hidden");
 const BUT_CONFLICTS = allBut("hidden", "hiddenElsewhere");
@@ -69,7 +66,7 @@ const HTTP: readonly Way[] = [
   ["http deleteKeys", "map", NOTHING, http(`DELETE /v1/kv/${BUCKET}?prefix=KEY`)],
   ["http patchRecord", "mergeable", ALL, patch(NEW)],
   ["http patchRecord", "register", /lossy-number/, patch(NEW)],
-  ["http patchRecord", "map", unchecked("hidden"), patch(NEW)],
+  ["http patchRecord", "map", ALL, patch(NEW)],
   ["http patchRecord, removing a member", "mergeable", ALL, patch({ name: null })],
   ["http patchRecord, inside a field", "map", /lossy-number/, patch({ info: NEW })],
   ["http patchRecord, If-Match", "mergeable", ALL, patch(NEW, "ifMatch")],
@@ -139,7 +136,12 @@ const CONFLICTS: readonly Way[] = Object.entries({ "": "/v1/conflicts", OfCluste
       [`http resolveConflict${suffix}, a new value`, "register", only("ttl"), resolve({ value: NEW })],
       [`http resolveConflict${suffix}, one field`, "map", BUT_HIDDEN, resolve(NEW_NAME)],
       [`http resolveConflict${suffix}, the proposal`, "mergeable", ALL, resolve({ take: "proposal" })],
-      [`http resolveConflicts${suffix}`, "map", BUT_CONFLICTS, http(`POST ${path}/resolve?bucket=redis&prefix=KEY`, SHOWN)],
+      [
+        `http resolveConflicts${suffix}`,
+        "map",
+        BUT_CONFLICTS,
+        http(`POST ${path}/resolve?bucket=redis&prefix=KEY`, SHOWN),
+      ],
       [`http undoConflict${suffix}`, "register", ALL, undo],
       [`http undoConflict${suffix}`, "map", ALL, undo],
     ];
@@ -234,7 +236,12 @@ const CLIENTS: readonly Way[] = [
   ["record giveBack", "stock", ALL, client((it, keys) => hold(it, keys).then(() => it.at(keys.hold).giveBack()))],
   ["bucket edit", "map", ALL, client((bucket, { map }) => bucket.edit((at) => at(map).n.increment()))],
   ["bucket edit, a field that was read", "map", ALL, client(editInfoInBatch)],
-  ["bucket edit, declared", "map", BUT_HIDDEN, declared("map", (it, { map }) => it.edit((at) => at(map).name.set("new")))],
+  [
+    "bucket edit, declared",
+    "map",
+    BUT_HIDDEN,
+    declared("map", (it, { map }) => it.edit((at) => at(map).name.set("new"))),
+  ],
   ["client import", "register", NOTHING, importNew(IMPORTERS.client)],
   ["client import, an edited export", "map", ALL, importEdited(IMPORTERS.client)],
 ];
@@ -245,10 +252,10 @@ const setOfflineTwice: OfflineChange = (copy, keys) => setOffline(copy, keys).th
 const editInfoOffline: OfflineChange = (copy, { map }) =>
   copy.at(map).edit((it) => it.info.set({ ...copy.at(map).now?.info, ...NEW }));
 
-// A device receives all concurrent values, and shows them as `siblings`.
+// A device receives all concurrent values, and shows them as `siblings`. Its `set` is a plain overwrite, as online.
 const OFFLINE: readonly Way[] = [
-  ["offline record set", "register", { ...unchecked("ttl"), hidden: false }, offline(setOffline)],
-  ["offline record set, twice", "register", { ...unchecked("ttl"), hidden: false }, offline(setOfflineTwice)],
+  ["offline record set", "register", { ...BUT_HIDDEN, ttl: false }, offline(setOffline)],
+  ["offline record set, twice", "register", { ...BUT_HIDDEN, ttl: false }, offline(setOfflineTwice)],
   ["offline record edit", "map", BUT_HIDDEN, offline((copy, { map }) => copy.at(map).edit((it) => it.name.set("new")))],
   ["offline record edit, a field that was read", "map", ALL, offline(editInfoOffline)],
   ["offline record delete", "map", NOTHING, offline((copy, { map }) => copy.at(map).delete())],
