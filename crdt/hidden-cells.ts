@@ -1,4 +1,3 @@
-import { deletesWithRequiredFields, isRemainder } from "./remainder.ts";
 import { type Content, isOfCounter } from "./content.ts";
 import { type CountRange, intersect, rangesOfSums } from "./count-ranges.ts";
 import { sumsKey } from "./counter.ts";
@@ -16,6 +15,7 @@ import {
 } from "./live-counts.ts";
 import { hasOrphanReset, orphanResetsAmong, sumsKeptByResets } from "./orphan-resets.ts";
 import { samePath, startsWith } from "./path.ts";
+import { deletesWithRequiredFields, isRemainder } from "./remainder.ts";
 import { type Cell, filterRow, findCells, hasKind, idOf, isTombstone, type Row, type TombstoneCell } from "./row.ts";
 import { LASTING_MS } from "./tombstone.ts";
 import { isTtlChange } from "./ttl/value-expiries.ts";

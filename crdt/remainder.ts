@@ -1,5 +1,5 @@
 import { compareDots, dotKey } from "./dot.ts";
-import type { Plan } from "./exact-removal.ts";
+import type { Entry } from "./entry.ts";
 import { type Cell, findCells, isTombstone, type Row, type TombstoneCell } from "./row.ts";
 import { EMPTY_TOMBSTONE } from "./tombstone.ts";
 import { idOfText } from "./value-id.ts";
@@ -15,6 +15,8 @@ import { idOfText } from "./value-id.ts";
 // Only readers are affected (replica/expiry/expiry-filter.ts). The values stay in the row as a conflict, and move with
 // it. The next write that adds a value has passed the schema, and removes the tombstone. A tombstone without a remainder
 // is collected like any other.
+
+type Plan = Pick<Entry, "adds" | "removes">;
 
 /** The tombstones of the deletes that have listed required fields. */
 export function deletesWithRequiredFields(row: Row): TombstoneCell[] {

@@ -1,10 +1,10 @@
-import { readIds, writeIds } from "./hlc.ts";
 import { InputError } from "../src/kernel/assert.ts";
 import type { Reader, Writer } from "../src/kernel/bytes.ts";
 import { parseActorId } from "../src/kernel/ids.ts";
 import { type CountRange, readRanges, type SeenSums, writeRanges } from "./count-ranges.ts";
 import type { Dot } from "./dot.ts";
 import { readAmount, writeAmount } from "./escrow/escrow-share.ts";
+import { readIds, writeIds } from "./hlc.ts";
 import type { IdRange, ValueId } from "./value-id.ts";
 
 // Tombstones: how a removal reaches values whose dots it can't list.

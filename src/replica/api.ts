@@ -1,4 +1,3 @@
-import type { DeletedValues } from "./read/deleted-values.ts";
 import type { Cell, Dot, Entry, Layout } from "../../crdt/index.ts";
 import type { ActorId, NodeId, Region } from "../kernel/ids.ts";
 import type { JournalRecord, KeyRange, OpeningCount, OpeningPlace, OpeningRange, RowKey } from "../storage/store.ts";
@@ -135,7 +134,8 @@ export interface ReplicaApi {
   findByHash(keyHash: Uint8Array): Promise<(RowKey & ReadResult) | undefined>;
   /** Leaves out the records of dropped buckets. */
   journal(filter: { key?: RowKey; beforeSeq?: number; limit: number }): Promise<JournalRecord[]>;
-  readonly deletedValues: Pick<DeletedValues, "find">;
+  /** The values of a record that a delete has removed beside an edit. Empty if no reachable owner has them. */
+  readonly deletedValues: { find(key: RowKey, deleteId: string): Promise<readonly Cell[]> };
   /** Whoever shows old values from `writes`, `deletion` or `documents.all` must leave out those that this hides. */
   readonly historyFloors: Pick<HistoryFloors, "hidesWrite">;
   /** The entries that wrote these dots of a partition; null where the log was truncated. */

@@ -1,4 +1,3 @@
-import { DeletedValues } from "./read/deleted-values.ts";
 import type { Dot, Entry, Layout, VersionVector } from "../../crdt/index.ts";
 import { isMarkKey } from "../kernel/device-mark-keys.ts";
 import type { ActorId, NodeId, Region } from "../kernel/ids.ts";
@@ -35,6 +34,7 @@ import type { Peers } from "./peers/peers.ts";
 import type { Readiness } from "./peers/readiness.ts";
 import { BucketCounts } from "./read/bucket-counts.ts";
 import { ChangedKeys } from "./read/changed-keys.ts";
+import { DeletedValues } from "./read/deleted-values.ts";
 import { DocumentStore } from "./read/documents.ts";
 import { EventBus } from "./read/event-bus.ts";
 import { ForwardedReads } from "./read/forwarded-reads.ts";

@@ -170,7 +170,13 @@ test("a write that is based on a read keeps the digits of large integers, or is 
   const record = starling.bucket("b").at("k");
   const stored = async (): Promise<string> => (await node.call("GET", "/v1/kv/b/k")).text();
   const reverse = (): Promise<unknown> => record.update(([list]) => (list as unknown[]).toReversed());
-  const list = ["-1234567890123450123", '"1234567890123450000"', "0.5", '{"id":1234567890123450123}', "9007199254740993"];
+  const list = [
+    "-1234567890123450123",
+    '"1234567890123450000"',
+    "0.5",
+    '{"id":1234567890123450123}',
+    "9007199254740993",
+  ];
   await node.call("PUT", "/v1/kv/b/k", { body: `[${list}]`, headers: JSON_TYPE });
   await reverse();
   expect(await stored()).toBe(`[${list.toReversed()}]`);

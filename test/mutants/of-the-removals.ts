@@ -6,6 +6,8 @@ const by = (file: string, named: RegExp): Finder => ({ tests: `test/db/exact/${f
 const example = (named: RegExp): Finder => ({ tests: "test/sim/five-rules/examples.test.ts", named });
 const written = (named: RegExp): Finder => ({ tests: "test/sim/five-rules/written.test.ts", named });
 
+const beside = (named: RegExp): Finder => ({ tests: "test/sim/scenarios/delete-beside-edit.test.ts", named });
+
 const dependents = inFile("src/client/offline/dependent-edits.ts");
 const sight = inFile("src/client/offline/sight.ts");
 const removal = inFile("crdt/exact-removal.ts");
@@ -144,5 +146,21 @@ export const ofTheRemovals: readonly Mutant[] = [
   dependents("removal-ignores-count-in-doubt", written(/removal-ignores-count-in-doubt$/), [
     "isAsked && !taken && !refusal?.isBehind",
     "false",
+  ]),
+  inFile("crdt/hidden-cells.ts")("collection-reveals-a-remainder", beside(/absent from reads/), [
+    "for (const tombstone of overRemainder) inUse.add(tombstone);",
+    "",
+  ]),
+  inFile("crdt/remainder.ts")("delete-hides-a-concurrent-put", beside(/a PUT is not/), [
+    " && content.isPatch === true",
+    "",
+  ]),
+  inFile("src/replica/write/remainders.ts")("delete-hides-a-later-creation", beside(/a later creation/), [
+    "return withoutEarlierDeletes(row, plan);",
+    "return plan;",
+  ]),
+  inFile("src/core/conflicts/deleted-records.ts")("restored-record-lacks-deleted-counts", beside(/edit at us/), [
+    "isOfCounter(cell.content) || ",
+    "",
   ]),
 ];

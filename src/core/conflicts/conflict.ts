@@ -1,10 +1,10 @@
-import { isDelete } from "./deleted-records.ts";
 import type { BackOp, Cell, DotKey, Op, Row, Sibling, TypeName } from "../../../crdt/index.ts";
 import { compareDots, dotKey, parseDotKey, register, samePath, startsWith, writeDots } from "../../../crdt/index.ts";
 import { InputError } from "../../kernel/assert.ts";
 import { fromBase64Url, toBase64Url, Writer } from "../../kernel/bytes.ts";
 import type { Sha256 } from "../../kernel/hashing.ts";
 import { isKnownConflictFree, noteConflictFree } from "./conflict-free-cache.ts";
+import { isDelete } from "./deleted-records.ts";
 import { LWW, type Policy } from "./policy.ts";
 import { cellsInFields, cellsOf, fieldsOf, nameOfType, placeOf, winnerAt } from "./projection.ts";
 import { isKeyCount, isSetNumber } from "./redis-numbers.ts";

@@ -45,7 +45,9 @@ export function conflictIndexEntryOf(
 /** When the second of its values was written. */
 function openedAt({ kind, siblings, cells, path }: Conflict): number {
   const values: Iterable<readonly Cell[]> =
-    kind === "siblings" || (kind === "deleted" && siblings.length > 1) ? siblings.map((sibling) => sibling.cells) : placeOf(cells, path.length).slots.values();
+    kind === "siblings" || (kind === "deleted" && siblings.length > 1)
+      ? siblings.map((sibling) => sibling.cells)
+      : placeOf(cells, path.length).slots.values();
   const [, second] = [...values].map(earliest).sort((a, b) => a - b);
   return second ?? Number.POSITIVE_INFINITY;
 }

@@ -1,4 +1,3 @@
-import { planChoice } from "./deleted-records.ts";
 import { type Choice, conflictsOf, type Settling } from "../../core/conflicts/conflict.ts";
 import { InputError } from "../../kernel/assert.ts";
 import type { PartitionSeen } from "../../replica/api.ts";
@@ -14,6 +13,7 @@ import { wroteOf } from "../shard/write-position.ts";
 import type { View } from "../values/json.ts";
 import { contentFrom, shownView } from "../values/values.ts";
 import { choiceTaken, type SideChoice } from "./apply-rule.ts";
+import { planChoice } from "./deleted-records.ts";
 import { changed, findConflict, noteAct, type OpenConflict, type Outcome, settlingRequest } from "./open-conflict.ts";
 
 // Resolves conflicts with ordinary writes that name the values they replace.

@@ -1,7 +1,7 @@
-import { isDelete } from "../../core/conflicts/deleted-records.ts";
 import type { Cell, Dot, DotKey, Row, Stamp } from "../../../crdt/index.ts";
 import { dotKey, register } from "../../../crdt/index.ts";
 import type { Conflict } from "../../core/conflicts/conflict.ts";
+import { isDelete } from "../../core/conflicts/deleted-records.ts";
 import { LWW } from "../../core/conflicts/policy.ts";
 import { cellsOf, nameOfType, placeOf, projectSlot } from "../../core/conflicts/projection.ts";
 import { nodeOfActor } from "../../kernel/ids.ts";

@@ -1,4 +1,3 @@
-import { withDeletes } from "../../core/conflicts/deleted-records.ts";
 import type { Dot, Life, Phase, Row, SureTimes, TtlOptions } from "../../../crdt/index.ts";
 import {
   compareDots,
@@ -14,6 +13,7 @@ import {
   rowsBeforeDuplicates,
 } from "../../../crdt/index.ts";
 import { isKnownConflictFree, noteConflictFree } from "../../core/conflicts/conflict-free-cache.ts";
+import { withDeletes } from "../../core/conflicts/deleted-records.ts";
 import type { Commit, RowKey } from "../../storage/store.ts";
 import type { KeyLocation } from "../rows/row-ids.ts";
 import type { ClientWrite } from "../types/records.ts";
@@ -37,7 +37,10 @@ export interface Shown {
 
 /** Adds a record's expiry to a result. This doesn't use `{ ...shown, more }`, because V8 (11.3) makes a new hidden
  *  class for each such object. That took a tenth of a read's time, and more of the garbage collector's. */
-export function withEnd<T extends object>(result: T, { expiresMs, phases, ended, remainder }: Shown): T & Omit<Shown, "row"> {
+export function withEnd<T extends object>(
+  result: T,
+  { expiresMs, phases, ended, remainder }: Shown,
+): T & Omit<Shown, "row"> {
   const extended: T & { -readonly [Name in Exclude<keyof Shown, "row">]?: Shown[Name] } = result;
   if (expiresMs !== undefined) extended.expiresMs = expiresMs;
   if (phases !== undefined) extended.phases = phases;

@@ -1,6 +1,6 @@
-import { withDeletes } from "../../core/conflicts/deleted-records.ts";
 import { coexistingValuesOf, decodeRow, deletesOver, onceOf, type Row } from "../../../crdt/index.ts";
 import { conflictsOf } from "../../core/conflicts/conflict.ts";
+import { withDeletes } from "../../core/conflicts/deleted-records.ts";
 import { conflictIndexEntryOf, tagOf } from "../../core/conflicts/index-entry.ts";
 import { joinedCells } from "../../core/conflicts/projection.ts";
 import type { Env } from "../../runtime/env/env.ts";

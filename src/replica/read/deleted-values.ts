@@ -1,30 +1,30 @@
-import { z } from "zod";
 import type { Cell } from "../../../crdt/index.ts";
 import { InputError } from "../../kernel/assert.ts";
-import { bytes, text } from "../../runtime/transport/frames.ts";
 import { LinkError } from "../../runtime/transport/link.ts";
-import { callRpc, defineRpc } from "../../runtime/transport/rpc.ts";
-import type { RowKey } from "../../storage/store.ts";
-import type { Replica } from "../replica.ts";
+import type { PeerListener } from "../../runtime/transport/listener.ts";
+import { callRpc } from "../../runtime/transport/rpc.ts";
+import type { JournalRecord, RowKey } from "../../storage/store.ts";
+import { DELETED_VALUES } from "../sync/messages.ts";
+import type { OutboundPeer } from "../sync/outbound-peer.ts";
 import { readJournalRecord } from "../write/conflict-journal.ts";
 
 // Finds the values of a record that a delete has removed beside an edit (crdt/remainder.ts). Only the owners that had the
 // edit before the delete have them in their journals. The node that accepted the edit is one of these.
 
-const DELETED_VALUES = defineRpc(
-  "deleted-values",
-  z.object({ bucket: text, key: text, deleteId: text }),
-  bytes.nullable(),
-);
-
 /** How many of a key's journal records are searched, from the newest one back. */
 const RECORDS_MAX = 100;
 const TIMEOUT_MS = 5_000;
 
-export class DeletedValues {
-  readonly #replica: Pick<Replica, "journal" | "readiness">;
+interface Host {
+  readonly peerListener: PeerListener;
+  readonly readiness: { peers(): readonly OutboundPeer[] };
+  journal(filter: { key: RowKey; limit: number }): Promise<JournalRecord[]>;
+}
 
-  constructor(replica: Pick<Replica, "journal" | "readiness" | "peerListener">) {
+export class DeletedValues {
+  readonly #replica: Host;
+
+  constructor(replica: Host) {
     this.#replica = replica;
     replica.peerListener.rpc.handle(DELETED_VALUES, ({ bucket, key, deleteId }, { follows }) =>
       follows ? null : this.#inJournal({ bucket, key }, deleteId),

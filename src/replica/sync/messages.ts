@@ -235,3 +235,10 @@ export const CALL_FOLLOWER = defineRpc("ask-follower", forwardedCall, z.unknown(
 
 /** Asks an owner whether its replica is complete: false if it has lost its store, and has not refilled it yet. */
 export const IS_COMPLETE = defineRpc("is-complete", z.unknown(), z.boolean());
+
+/** Asks an owner for the journal's record of a delete that has met an edit (read/deleted-values.ts). Null if it has none. */
+export const DELETED_VALUES = defineRpc(
+  "deleted-values",
+  z.object({ bucket: text, key: text, deleteId: short }),
+  bytes.nullable(),
+);

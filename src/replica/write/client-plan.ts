@@ -1,5 +1,18 @@
-import { besideDeletes, writableOf } from "./remainders.ts";
-import { type Alike, countingFor, type Dot, type Entry, type Lifetime, onlyRemoves, planRecord, type Row, type Seen, TooManyLives, type TtlOptions, withReserves, withWaiting } from "../../../crdt/index.ts";
+import {
+  type Alike,
+  countingFor,
+  type Dot,
+  type Entry,
+  type Lifetime,
+  onlyRemoves,
+  planRecord,
+  type Row,
+  type Seen,
+  TooManyLives,
+  type TtlOptions,
+  withReserves,
+  withWaiting,
+} from "../../../crdt/index.ts";
 import { withPatchTraces, withTraces, writerOf } from "../../core/conflicts/field-provenance.ts";
 import { asReadPlainly } from "../../core/conflicts/hidden-values.ts";
 import { dotsOfSeenShares } from "../escrow/moved-shares.ts";
@@ -13,6 +26,7 @@ import { completed } from "./abridged-context.ts";
 import { MissingWrites } from "./causal-wait.ts";
 import { planExactly } from "./exact-plan.ts";
 import type { Author } from "./local-write.ts";
+import { besideDeletes, writableOf } from "./remainders.ts";
 import type { Transaction, WorkingRow } from "./transaction.ts";
 import { mustNotLeaveSeenCounts } from "./unnamed-counts.ts";
 

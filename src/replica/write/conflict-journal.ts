@@ -1,7 +1,7 @@
-import { isDelete } from "../../core/conflicts/deleted-records.ts";
 import type { Cell, DotKey, Entry, Life, Row, Stamp, TakenStock } from "../../../crdt/index.ts";
 import { compareDots, decodeRow, dotKey, encodeRow, parseDotKey, splitCell } from "../../../crdt/index.ts";
 import { type Conflict, conflictId, conflictsOf } from "../../core/conflicts/conflict.ts";
+import { isDelete } from "../../core/conflicts/deleted-records.ts";
 import { fromBase64Url, fromUtf8, toBase64Url, utf8 } from "../../kernel/bytes.ts";
 import type { Sha256 } from "../../kernel/hashing.ts";
 import { type NodeId, nodeOfActor } from "../../kernel/ids.ts";
@@ -90,7 +90,9 @@ export interface RowChange {
 export function journalRecord(change: RowChange): Uint8Array | null {
   const { before, row, was, is, entry, life, duplicates, deleteId } = change;
   if (was.id === is.id) return null;
-  const gone = [...before.cells.values()].filter((cell) => !isDelete(cell) && (deleteId || !row.cells.has(dotKey(cell.dot))));
+  const gone = [...before.cells.values()].filter(
+    (cell) => !isDelete(cell) && (deleteId || !row.cells.has(dotKey(cell.dot))),
+  );
   const added = [...row.cells.values()].filter(({ dot }) => !before.cells.has(dotKey(dot)));
   const stamp = entry?.stamp ?? added[0]?.stamp;
   const { cells, dropped } = encodeWithinLimit(gone.map((cell) => splitCell(cell, before, duplicates)));

@@ -1,8 +1,18 @@
-import { isDelete, withDeletes } from "../../core/conflicts/deleted-records.ts";
 import type { Entry, Row } from "../../../crdt/index.ts";
-import { coexistingValuesOf, deletesOver, dotKey, findCells, lifeOf, mayHide, onceOf, takenBy, withoutHidden } from "../../../crdt/index.ts";
-import { conflictsOf, conflictId } from "../../core/conflicts/conflict.ts";
+import {
+  coexistingValuesOf,
+  deletesOver,
+  dotKey,
+  findCells,
+  lifeOf,
+  mayHide,
+  onceOf,
+  takenBy,
+  withoutHidden,
+} from "../../../crdt/index.ts";
+import { conflictId, conflictsOf } from "../../core/conflicts/conflict.ts";
 import { noteConflictFree, staysConflictFree } from "../../core/conflicts/conflict-free-cache.ts";
+import { isDelete, withDeletes } from "../../core/conflicts/deleted-records.ts";
 import { conflictIndexEntryOf } from "../../core/conflicts/index-entry.ts";
 import type { Sha256 } from "../../kernel/hashing.ts";
 import { type NodeId, nodeOfActor } from "../../kernel/ids.ts";

@@ -23,6 +23,8 @@ const replacesRecord = (op: ClientWrite["ops"][number]): boolean => op.path.leng
 export function besideDeletes<T extends Plan>({ context }: Transaction, row: Row, request: ClientWrite, plan: T): T {
   if (plan.adds.some(({ content: { kind } }) => kind !== "tombstone" && kind !== "expiry"))
     return withoutEarlierDeletes(row, plan);
+  // The resolution of a clash removes values, but deletes no record.
+  if (request.settles && deletesOver(row).length === 0) return plan;
   // A delete removes nothing if patches have replaced the value that its writer saw.
   const mayDelete = plan.adds.length + plan.removes.length > 0 || (hasSeenRecord(request) && isPresent(row));
   const fields = mayDelete ? context.owners.requiredFields(request.bucket, request.key) : [];

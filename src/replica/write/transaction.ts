@@ -88,7 +88,10 @@ export interface TransactionContext {
   readonly layout: Layout;
   readonly limits: Limits;
   readonly maxDriftMs: number;
-  readonly owners: Pick<ReplicaSet, "self" | "regions" | "mustTake" | "isFollower" | "requiredFields" | "rules" | "others" | "mayBeMore">;
+  readonly owners: Pick<
+    ReplicaSet,
+    "self" | "regions" | "mustTake" | "isFollower" | "requiredFields" | "rules" | "others" | "mayBeMore"
+  >;
   readonly expiryFilter: ExpiryFilter;
   readonly folds: Pick<FoldSchedule, "grew" | "hasEnded">;
   readonly policies: Pick<Policies, "of">;

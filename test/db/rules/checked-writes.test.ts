@@ -280,7 +280,8 @@ test("a delete leaves no part of a record that its node can see to be broken, an
     await approve("seen");
     await c.converged();
     expect(await said(bob("DELETE /v1/kv/app/seen", undefined, stale))).toBe("409 partial-delete");
-    await team.must("PUT /v1/schemas/app", { required: ["title"] });
+    // Not `required`, under which the remainder would be absent (test/sim/scenarios/delete-beside-edit.test.ts).
+    await team.must("PUT /v1/schemas/app", { dependentRequired: { approvedBy: ["title"] } });
     expect(await said(team.admin("DELETE /v1/kv/app/seen", undefined, stale))).toBe("409 partial-delete");
     expect(await team.must("GET /v1/kv/app/seen")).toEqual({ ...BOBS, approvedBy: "cy" });
     // A TTL leaves no part, because it also applies to the field that its writer hasn't seen.

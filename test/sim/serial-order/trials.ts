@@ -1,8 +1,8 @@
-import { founded } from "../homes.ts";
 import { ONE_NODE, withRedis } from "../../api/redis/cluster.ts";
 import { type SimCluster, THREE_REGIONS } from "../cluster.ts";
+import { founded } from "../homes.ts";
 import { DEVICE_KEYS } from "../phone.ts";
-import { type Clients, clientsAt, readOverHttp, readOverRedis, syncDevice, BUCKET } from "./clients.ts";
+import { BUCKET, type Clients, clientsAt, readOverHttp, readOverRedis, syncDevice } from "./clients.ts";
 import type { Operation, Send, Start } from "./operations.ts";
 
 // Applies thousands of lists of operations in one cluster, each to a key of its own: one after the other at a single

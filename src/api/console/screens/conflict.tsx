@@ -189,7 +189,9 @@ const WHY_NO_BASE = {
 
 /** Names the sides by their regions. If several sides are from one region, they also get a number. */
 function namesOf(siblings: readonly SiblingView[]): string[] {
-  const regions = siblings.map(({ dots: [dot], deleted }) => `${dot?.region ?? dot?.node ?? "?"}${deleted ? " (deleted)" : ""}`);
+  const regions = siblings.map(
+    ({ dots: [dot], deleted }) => `${dot?.region ?? dot?.node ?? "?"}${deleted ? " (deleted)" : ""}`,
+  );
   return regions.map((region, i) => {
     const earlierCount = regions.slice(0, i).filter((other) => other === region).length;
     return earlierCount === 0 ? region : `${region} ${earlierCount + 1}`;

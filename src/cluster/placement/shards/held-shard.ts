@@ -1,6 +1,6 @@
-import { requiredFieldsOf } from "../../../core/metadata/required-fields.ts";
 import type { Policies } from "../../../core/conflicts/policy.ts";
 import { type Holders, isInside, nodesOf } from "../../../core/metadata/homes.ts";
+import { requiredFieldsOf } from "../../../core/metadata/required-fields.ts";
 import { type ControlState, ttlsOf } from "../../../core/metadata/state.ts";
 import { InputError } from "../../../kernel/assert.ts";
 import type { NodeId } from "../../../kernel/ids.ts";
