@@ -1,5 +1,5 @@
 import type { DotKey, Op, Row } from "../../../crdt/index.ts";
-import { startsWith } from "../../../crdt/index.ts";
+import { samePath } from "../../../crdt/index.ts";
 import { conflictsOf } from "../../core/conflicts/conflict.ts";
 import { hiddenIn } from "../../core/conflicts/hidden-values.ts";
 import type { Policy } from "../../core/conflicts/policy.ts";
@@ -27,7 +27,7 @@ export function mergePatchOps(row: Row, patch: unknown, policy: Policy, opsMax: 
     hasOwnValues: (shown !== null && shown.type !== "map") || !isFlat(patch),
     unseen: new Set(
       conflictsOf(row, policy)
-        .filter(({ path }) => ops.some((op) => startsWith(path, op.path)))
+        .filter(({ path }) => merges.some((at) => samePath(at, path)))
         .flatMap((conflict) => hiddenIn(conflict, policy)),
     ),
   };
@@ -39,7 +39,7 @@ export interface Patched {
   readonly merges: readonly (readonly string[])[];
   /** False if the operations follow from the patch alone, so that every node that has a map there makes the same ones. */
   readonly hasOwnValues: boolean;
-  /** The dots of the hidden siblings of the values that the patch changes. The patch doesn't apply to these siblings, so they stay. */
+  /** The dots of the siblings of the values that the patch was merged into. The patch doesn't apply to these siblings, so they stay. */
   readonly unseen: ReadonlySet<DotKey>;
 }
 
