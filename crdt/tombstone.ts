@@ -70,6 +70,8 @@ export interface TombstoneContent {
   readonly seal?: SeenSums;
   /** Present if a record with required fields was deleted: the hashes of their names (remainder.ts). */
   readonly required?: readonly ValueId[];
+  /** Present if that record was a single value: its lifetimes, which its merge patches continue (ttl/lifetime.ts). */
+  readonly lifetimes?: readonly ValueId[];
 }
 
 /** What the remover knew of a counter with bounds. It serves to report the concurrent changes that the removal has
@@ -100,16 +102,18 @@ const LASTING = 1;
 const WITH_STOCK = 2;
 const WITH_INTENT = 4;
 const WITH_REQUIRED = 8;
+const WITH_LIFETIMES = 16;
 
 export function writeTombstone(out: Writer, content: TombstoneContent): void {
-  const { ids, elements, ranges, isLasting, stock, seal: intent, required } = content;
+  const { ids, elements, ranges, isLasting, stock, seal: intent, required, lifetimes } = content;
   const parts = (stock ? WITH_STOCK : 0) | (intent ? WITH_INTENT : 0) | (required ? WITH_REQUIRED : 0);
-  out.u8((isLasting ? LASTING : 0) | parts).uint(ids.length);
+  out.u8((isLasting ? LASTING : 0) | parts | (lifetimes ? WITH_LIFETIMES : 0)).uint(ids.length);
   for (const [first, last] of ids) out.uint(first).uint(last - first);
   out.uint(elements.length);
   for (const element of elements) out.uint(element);
   writeRanges(out, ranges);
   if (required) writeIds(out, required);
+  if (lifetimes) writeIds(out, lifetimes);
   if (intent) out.text(intent.actor).uint(intent.base).bigUint(intent.plus).bigUint(intent.minus);
   if (!stock) return;
   writeAmount(out, stock.value);
@@ -120,7 +124,7 @@ export function writeTombstone(out: Writer, content: TombstoneContent): void {
 
 export function readTombstone(input: Reader): TombstoneContent {
   const flags = input.u8();
-  if (flags >= 2 * WITH_REQUIRED) throw malformed();
+  if (flags >= 2 * WITH_LIFETIMES) throw malformed();
   const ids = Array.from({ length: input.count(2) }, (): IdRange => {
     const first = input.uint();
     const last = first + input.uint();
@@ -137,6 +141,7 @@ export function readTombstone(input: Reader): TombstoneContent {
     ranges,
     isLasting,
     ...(flags & WITH_REQUIRED && { required: readIds(input, Number.POSITIVE_INFINITY) }),
+    ...(flags & WITH_LIFETIMES && { lifetimes: readIds(input, Number.POSITIVE_INFINITY) }),
     ...(flags & WITH_INTENT && { seal: readIntent(input) }),
     ...(flags & WITH_STOCK && { stock: readStock(input) }),
   };

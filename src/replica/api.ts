@@ -1,6 +1,6 @@
 import type { Cell, Dot, Entry, Layout } from "../../crdt/index.ts";
 import type { ActorId, NodeId, Region } from "../kernel/ids.ts";
-import type { JournalRecord, KeyRange, OpeningCount, OpeningPlace, OpeningRange, RowKey } from "../storage/store.ts";
+import type { JournalRecord, OpeningCount, OpeningPlace, OpeningRange, RowKey } from "../storage/store.ts";
 import type { Reclaimed } from "./escrow/stock-reclaim.ts";
 import type { StockWatch } from "./escrow/stock-watch.ts";
 import type { ExpiredKeys } from "./expiry/expired-keys.ts";
@@ -15,7 +15,16 @@ import type { VectorSummaries } from "./read/vector-summaries.ts";
 import type { WriterSums } from "./read/writer-sums.ts";
 import type { KeyReservations } from "./reservations/key-reservations.ts";
 import type { Program } from "./types/program.ts";
-import type { ClientWrite, Deletion, Page, PartitionSeen, PeerHint, ReadResult, WriteResult } from "./types/records.ts";
+import type {
+  ClientWrite,
+  Deletion,
+  Page,
+  PartitionSeen,
+  PeerHint,
+  ReadResult,
+  ScanRange,
+  WriteResult,
+} from "./types/records.ts";
 import type { ReplicaSet } from "./types/replica-set.ts";
 import type { Loss, PeerSync, Ready, RepairProgress, ReplicaSizes, ReplicaStatus } from "./types/status.ts";
 import type { Watermarks } from "./watermarks/watermarks.ts";
@@ -106,7 +115,7 @@ export interface ReplicaApi {
   /** Rows in key order.
    *  @param withMarks here and below: true if the marks of devices count as records
    *  (kernel/device-mark-keys.ts) */
-  scan(range: KeyRange, withMarks?: boolean): Promise<Page>;
+  scan(range: ScanRange, withMarks?: boolean): Promise<Page>;
   buckets(): Promise<{ bucket: string; rows: number }[]>;
   /** Who deleted an absent key last, as far as this node remembers. */
   deletion(key: RowKey): Promise<Deletion | undefined>;

@@ -4,7 +4,7 @@ import type { ActorId, NodeId, Region } from "../kernel/ids.ts";
 import { nextTurn } from "../runtime/async/sleep.ts";
 import { pollUntil } from "../runtime/async/timeout.ts";
 import type { PeerListener } from "../runtime/transport/listener.ts";
-import type { JournalRecord, KeyRange, OpeningCount, OpeningRange, RowKey, StoreState } from "../storage/store.ts";
+import type { JournalRecord, OpeningCount, OpeningRange, RowKey, StoreState } from "../storage/store.ts";
 import type {
   ClientWrite,
   Deletion,
@@ -50,6 +50,7 @@ import { readIntactJournal } from "./rows/intact-journal.ts";
 import type { Partition } from "./rows/partitions.ts";
 import { RawData, type StoredOptions } from "./snapshot/raw-data.ts";
 import { peerViews, sizesOf, statusOf } from "./status.ts";
+import type { ScanRange } from "./types/records.ts";
 import type { ReplicaSet } from "./types/replica-set.ts";
 import type { BadEntry } from "./types/status.ts";
 import { isSummary } from "./types/vector-summary.ts";
@@ -301,7 +302,7 @@ export class Replica implements ReplicaApi {
     return this.#parts.reader.read(key);
   }
 
-  scan(range: KeyRange, withMarks?: boolean): ReturnType<ReplicaApi["scan"]> {
+  scan(range: ScanRange, withMarks?: boolean): ReturnType<ReplicaApi["scan"]> {
     return this.#parts.reader.scan(range, withMarks);
   }
 

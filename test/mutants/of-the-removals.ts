@@ -152,8 +152,8 @@ export const ofTheRemovals: readonly Mutant[] = [
     "",
   ]),
   inFile("crdt/remainder.ts")("delete-hides-a-concurrent-put", beside(/a PUT is not/), [
-    " && content.isPatch === true",
-    "",
+    "isPatch(cell) && lifetimeIdsOf(cell).every((id) => deleted.has(id))",
+    "true",
   ]),
   inFile("src/replica/write/remainders.ts")("delete-hides-a-later-creation", beside(/a later creation/), [
     "return withoutEarlierDeletes(row, plan);",

@@ -143,7 +143,7 @@ export class Deletions {
 
   async *#pages({ bucket, prefix }: DeletionScope): AsyncGenerator<Awaited<ReturnType<ReplicaApi["scan"]>>["rows"]> {
     for (let after: RowKey | null | undefined; after !== null;) {
-      const range = { bucket, prefix, ...PAGE };
+      const range = { bucket, prefix, ...PAGE, withRemainders: true };
       const page = await this.#replica.scan(after ? { ...range, after: after.key } : range);
       // A scan finds nothing of a bucket that has moved away, and the deletion would seem to be done.
       if (!this.#replica.owners.isListed({ bucket }))
@@ -183,5 +183,5 @@ function deleting(
   vector: VersionVector,
   by: Pick<ClientWrite, "author" | "reason" | "requestId">,
 ): ClientWrite {
-  return { ...key, ...by, ops: [{ path: [], removeAll: true }], seen: { vector } };
+  return { ...key, ...by, ops: [{ path: [], removeAll: true }], seen: { vector }, coversRemainder: true };
 }

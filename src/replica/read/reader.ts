@@ -25,7 +25,7 @@ import { type KeyLocation, rowId } from "../rows/row-ids.ts";
 import { rowPages } from "../rows/row-pages.ts";
 import type { BulkSource } from "../sync/host.ts";
 import type { OutboundPeer } from "../sync/outbound-peer.ts";
-import type { Deletion, Page, ReadResult, ScanResult } from "../types/records.ts";
+import type { Deletion, Page, ReadResult, ScanRange, ScanResult } from "../types/records.ts";
 import type { ReplicaSet } from "../types/replica-set.ts";
 import type { CacheReads } from "../types/status.ts";
 import { Unavailable } from "../types/unavailable.ts";
@@ -185,7 +185,7 @@ export class RowReader {
     });
   }
 
-  async scan(range: KeyRange, withMarks = false): Promise<Page> {
+  async scan(range: ScanRange, withMarks = false): Promise<Page> {
     const { store } = this.#options;
     this.#options.owners.mustServe(range.bucket);
     const from = range.after === undefined ? undefined : { bucket: range.bucket, key: range.after };

@@ -19,7 +19,7 @@ import { dotKey } from "../../../crdt/index.ts";
 import type { OfflineWrite } from "../../core/conflicts/offline-timestamps.ts";
 import type { NodeId } from "../../kernel/ids.ts";
 import type { Span } from "../../kernel/span.ts";
-import type { RowKey } from "../../storage/store.ts";
+import type { KeyRange, RowKey } from "../../storage/store.ts";
 import type { Receipt } from "../idempotency/receipts.ts";
 
 // The types of a replica's requests and results, shared by its parts and its callers.
@@ -59,6 +59,8 @@ export interface ClientWrite extends IdempotentWrite, Authorship {
     | { readonly dots: readonly Dot[]; readonly vector: VersionVector; readonly unnamed?: Unnamed };
   /** For a blind write: it leaves the concurrent values that a plain read doesn't show. */
   readonly keepsHidden?: true;
+  /** The vector in `seen` also covers the edits that a delete hides (crdt/remainder.ts). */
+  readonly coversRemainder?: true;
   /** The paths of the JSON values that a merge patch changes in part (core/conflicts/concurrent-patches.ts). */
   readonly patched?: readonly (readonly string[])[];
   /** The write is an edit of a device, which names the values that it removes. */
@@ -257,6 +259,11 @@ export class RefusedItem extends Error {
     this.at = at;
     this.refusal = refusal;
   }
+}
+
+export interface ScanRange extends KeyRange {
+  /** Also finds the absent records whose delete is in conflict with an edit, each with the row of that conflict. */
+  readonly withRemainders?: boolean;
 }
 
 /** Rows up to the one that reaches a bound of the range. Rows without live dots are left out. */

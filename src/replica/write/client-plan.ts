@@ -110,7 +110,8 @@ function planOf(
   const shown = (): Row => expiryFilter.show(row, ttlOptions.nowMs).row;
   const given = withReserves(row, shown, opsWithOpening(request, owners, shown, isUncommitted));
   const ops = countingFor(row, given, mayCountFor, (dot) => isStable(place.partition, dot));
-  const seen = request.seen === "blind" ? "blind" : dotsOf(expiryFilter.show(row, ttlOptions.nowMs).row, request.seen);
+  const covered = (): Row => (request.coversRemainder && expiryFilter.show(row, ttlOptions.nowMs).remainder) || shown();
+  const seen = request.seen === "blind" ? "blind" : dotsOf(covered(), request.seen);
   if (seen !== "blind" && request.seenCounts)
     seen.push(...dotsOfSeenShares(expiryFilter.show(row, ttlOptions.nowMs).row, request.seenCounts));
   const planWith = (exactOps: typeof ops, known: Seen): ReturnType<typeof planRecord> =>

@@ -1,16 +1,21 @@
 import {
+  type Cell,
   deletesOver,
   dotKey,
   type Entry,
   filterRow,
+  type IdRange,
+  idOfDot,
   isPresent,
+  memberOf,
   type Row,
   removesAllBelow,
   withoutEarlierDeletes,
   withoutHidden,
   withRequiredFields,
 } from "../../../crdt/index.ts";
-import type { ClientWrite } from "../types/records.ts";
+import { OVER } from "../expiry/expiry-filter.ts";
+import { type ClientWrite, hasSeen } from "../types/records.ts";
 import type { Transaction } from "./transaction.ts";
 
 // The part of a client's write that concerns deletes of records with required fields (crdt/remainder.ts).
@@ -23,22 +28,32 @@ const replacesRecord = (op: ClientWrite["ops"][number]): boolean => op.path.leng
 export function besideDeletes<T extends Plan>({ context }: Transaction, row: Row, request: ClientWrite, plan: T): T {
   if (plan.adds.some(({ content: { kind } }) => kind !== "tombstone" && kind !== "expiry"))
     return withoutEarlierDeletes(row, plan);
-  // The resolution of a clash removes values, but deletes no record.
-  if (request.settles && deletesOver(row).length === 0) return plan;
-  // A delete removes nothing if patches have replaced the value that its writer saw.
-  const mayDelete = plan.adds.length + plan.removes.length > 0 || (hasSeenRecord(request) && isPresent(row));
-  const fields = mayDelete ? context.owners.requiredFields(request.bucket, request.key) : [];
+  // The resolution of a clash deletes no record, and neither does a node that removes expired or duplicate values.
+  if (request.settles ? deletesOver(row).length === 0 : request.author === OVER.author) return plan;
+  const fields = context.owners.requiredFields(request.bucket, request.key);
   if (fields.length === 0) return plan;
-  if (request.ops.some(replacesRecord)) return withRequiredFields(row, plan, fields);
-  // The removal of all fields is a delete too.
   const removed = new Set(plan.removes.map(dotKey));
-  const isDelete = isPresent(row) && !isPresent(filterRow(withoutHidden(row), ({ dot }) => !removed.has(dotKey(dot))));
-  return isDelete ? withRequiredFields(row, plan, fields) : plan;
+  const isRemoved = ({ dot }: Cell): boolean => removed.has(dotKey(dot));
+  const values = withoutHidden(row);
+  const seen = [...values.cells.values()]
+    .filter(({ path, content }) => path.length === 0 && content.kind === "register")
+    .filter((cell) => isRemoved(cell) || sawEarlierVersion(request, cell));
+  // The removal of all fields is a delete too.
+  const isDelete = request.ops.some(replacesRecord)
+    ? plan.adds.length + plan.removes.length + seen.length > 0
+    : isPresent(row) && !isPresent(filterRow(values, (cell) => !isRemoved(cell)));
+  return isDelete ? withRequiredFields(row, plan, fields, seen) : plan;
 }
 
-function hasSeenRecord({ named, seen }: ClientWrite): boolean {
-  if (named) return named.namings.some(({ names, received = [] }) => names.ids.length + received.length > 0);
-  return seen !== "blind" && ("vector" in seen || seen.dots.length > 0);
+/** True if the writer saw a value that later patches have turned into this one. */
+function sawEarlierVersion({ named, seen }: ClientWrite, { content, stamp }: Cell): boolean {
+  if (seen === "blind" || content.kind !== "register") return false;
+  const dots = content.trace?.before.map(({ dot }) => dot) ?? [];
+  const isNamed = memberOf([
+    ...("dots" in seen ? seen.dots.map(idOfDot).map((id): IdRange => [id, id]) : []),
+    ...(named?.namings.flatMap(({ names, received = [] }) => [...names.ids, ...received]) ?? []),
+  ]);
+  return dots.some(hasSeen(seen)) || [...(stamp.lifetimes ?? []), ...dots.map(idOfDot)].some(isNamed);
 }
 
 /** The row that the operations are planned on. A patched value that a delete hides must not refuse the creation of a map. */

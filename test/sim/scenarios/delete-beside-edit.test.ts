@@ -1,9 +1,9 @@
 import { expect, it } from "vitest";
 import { inCluster } from "../../cluster/control-plane/clusters.ts";
 import type { SimCluster } from "../cluster.ts";
-import { founded, sendJson, setHome } from "../homes.ts";
+import { founded, runningAt, sendJson, setHome } from "../homes.ts";
 import { moved } from "../moves.ts";
-import { del, everywhere, Follower, get, ops, put, said } from "./kit.ts";
+import { del, everywhere, Follower, get, json, ops, put, said } from "./kit.ts";
 
 // One region deletes a record with required fields while another edits it (crdt/remainder.ts).
 
@@ -116,6 +116,21 @@ it("choosing the delete, or deleting again, ends the conflict", () =>
     await expectResolved(c, 404);
   }));
 
+it.each([
+  ["DELETE", "/v1/kv/b?prefix=k"],
+  ["POST", "/v1/buckets/b/drop"],
+])("%s %s also removes the hidden edit", (method, path) =>
+  withSchema(async (c) => {
+    await put(c, "eu", "other", { title: "Keeps the bucket" });
+    await deletedTask(c);
+    expect(
+      await said(await c.request("eu", { method, path, ...(method === "POST" && { headers: json, body: "{}" }) })),
+    ).toMatch(/^20/);
+    await c.kernel.sleep(COLLECTION_MS);
+    for (const node of c.names) expect(await runningAt(c, node).replica.countConflicts()).toBe(0);
+  }),
+);
+
 it("a delete by prefix, and a delete with an earlier context, end the same way", () =>
   withSchema(async (c) => {
     await ops(c, "us", "k", TASK);
@@ -140,6 +155,24 @@ it("a patch of a JSON value is an edit too, and a PUT is not", () =>
     await expectResolved(c, { title: "Roof", done: true });
     await deleteBeside(c, () => put(c, "us", "k", { title: "New" }));
     await expectResolved(c, { title: "New" });
+  }));
+
+it("a late delete hides the patches of the value that it saw, and not those of a later value", () =>
+  withSchema(async (c) => {
+    const contextOf = async () => ({
+      "starling-context":
+        (await c.request("eu", { method: "GET", path: "/v1/kv/b/k" })).headers.get("starling-context") ?? "",
+    });
+    await put(c, "eu", "k", { title: "Old" });
+    const ofOld = await contextOf();
+    await put(c, "eu", "k", { title: "New" });
+    await patch(c, "eu", { n: 1 });
+    const ofPatched = await contextOf();
+    await patch(c, "eu", { done: true });
+    await del(c, "eu", "k", ofOld);
+    expect(await get(c, "eu", "k")).toEqual({ title: "New", n: 1, done: true });
+    await del(c, "eu", "k", ofPatched);
+    expect(await get(c, "eu", "k")).toBe(404);
   }));
 
 it("a later creation keeps the edit, and needs only what the schema requires by then", () =>

@@ -30,14 +30,16 @@ interface Entry {
   readonly doubted: readonly number[];
 }
 
+/** Each count is a power of two, so the sum says which ones it has. */
+function countsIn(key: string, sum = 0): string[] {
+  return [...sum.toString(2)].reverse().flatMap((digit, bit) => (digit === "0" ? [] : `${key}#${bit}`));
+}
+
 function valuesOf({ copy }: Phone, key: Key) {
   const { now, siblings } = copy.at(key);
   const notes = [now?.note, ...siblings.map(({ value }) => value)].filter(Boolean) as string[];
   const tags = [...(now?.tags ?? [])];
-  // Each count is a power of two, so the sum says which ones it has.
-  const counts = [...(now?.e1 ?? 0).toString(2)]
-    .reverse()
-    .flatMap((digit, bit) => (digit === "0" ? [] : `${key}#${bit}`));
+  const counts = countsIn(key, now?.e1);
   return { notes, tags, counts, all: [...notes, ...tags, ...counts].sort() };
 }
 
@@ -205,7 +207,12 @@ function fateOf({ phone, atMs }: Entry): string {
 }
 
 /** Says what is wrong with the value of this edit, if anything. */
-function faultOf({ entries, phones, repeated }: Team, entry: Entry, value: string): string | undefined {
+function faultOf(
+  { entries, phones, repeated }: Team,
+  entry: Entry,
+  value: string,
+  inConflicts: readonly unknown[],
+): string | undefined {
   const laterOnPhone = ({ phone, key, atMs }: Entry): Entry[] =>
     entries.filter(
       (one) => one.phone === phone && one.key === key && one.atMs > atMs && !one.doubted.includes(Math.floor(atMs)),
@@ -222,18 +229,29 @@ function faultOf({ entries, phones, repeated }: Team, entry: Entry, value: strin
   const mustGo = taken.length > 0 || !/taken|unknown/.test(fateOf(entry));
   const [shows, ...others] = phones.map((phone) => valuesOf(phone, entry.key).all.includes(value));
   if (others.includes(!shows)) return "shows on some phones only";
-  if (shows ? mustGo : mustStay) return shows ? "has stayed" : "is lost";
+  const isKept = shows || inConflicts.includes(value);
+  if (isKept ? mustGo : mustStay) return isKept ? "has stayed" : "is lost";
   if ([entry, ...taken].some(isRepeated)) return undefined;
   if (mustStay && laterOnPhone(entry).some(({ shown }) => !shown.includes(value))) return "was hidden from its author";
   const wasBack = taken.flatMap(laterOnPhone).some(({ shown }) => shown.includes(value));
   return wasBack ? "was shown after its removal" : undefined;
 }
 
-function check(team: Team): void {
+/** The values that are in conflict with a delete, because the schema required a field that they lack. */
+async function editsBesideDeletes(c: SimCluster): Promise<unknown[]> {
+  const response = await c.request("eu1", { method: "GET", path: "/v1/conflicts?limit=1000" });
+  type Place = { kind: string; siblings: { value: { note?: string; e1?: number } | null }[] };
+  const { conflicts } = (await response.json()) as { conflicts: { key: string; places: Place[] }[] };
+  return conflicts.flatMap(({ key, places: [place] }) =>
+    place?.kind === "deleted" ? place.siblings.flatMap(({ value }) => [value?.note, ...countsIn(key, value?.e1)]) : [],
+  );
+}
+
+function check(team: Team, inConflicts: readonly unknown[]): void {
   const { entries, log, repeated } = team;
   expect(entries.filter((entry) => fateOf(entry) === "taken").length).toBeGreaterThan(entries.length / 2);
   for (const entry of entries) {
-    const fault = entry.wrote && faultOf(team, entry, entry.wrote);
+    const fault = entry.wrote && faultOf(team, entry, entry.wrote, inConflicts);
     if (!fault) continue;
     const story = log.filter((line) => line.includes(`${entry.key}:`) || !line.includes("dev-page"));
     const fates = entries
@@ -262,7 +280,7 @@ function play(seed: number, script: (team: Team, c: SimCluster) => Promise<void>
     for (const phone of team.phones) Object.assign(phone, { lostPercent: 0 }).connect();
     await c.until(() => team.phones.every(({ copy }) => copy.unsent.length === 0), 900_000, "the queues are empty");
     await c.kernel.sleep(60_000);
-    check(team);
+    check(team, await editsBesideDeletes(c));
     for (const phone of team.phones) phone.kill();
   };
   return inCluster(seed, run, { nodes: nodesIn({ eu: 1, us: 1, ap: 1 }) });

@@ -109,7 +109,15 @@ export class BucketPurge {
       const holds = holdsIn(row).filter(({ dots }) => dots.every((dot) => vector.covers(dot)));
       const holdOptions = { ...attribution, sha256: this.#options.env.sha256 };
       if (holds.length > 0) await replica.writeAll(ending({ bucket, key }, holds, "given back", holdOptions), true);
-      else writes.push({ bucket, key, ops: [{ path: [], removeAll: true }], seen: { vector }, ...attribution });
+      else
+        writes.push({
+          bucket,
+          key,
+          ops: [{ path: [], removeAll: true }],
+          seen: { vector },
+          coversRemainder: true,
+          ...attribution,
+        });
     }
     await replica.writeAll(writes);
   }
@@ -120,7 +128,7 @@ async function* pagesOf(replica: Replica, bucket: string): AsyncGenerator<readon
   for (const prefix of ["", UPLOAD_KEYS])
     for (let after: RowKey | null | undefined; after !== null;) {
       const page = await replica.scan(
-        { bucket, prefix, ...PAGE, ...(after && { after: after.key }) },
+        { withRemainders: true, bucket, prefix, ...PAGE, ...(after && { after: after.key }) },
         prefix === UPLOAD_KEYS,
       );
       if (page.rows.length > 0) yield page.rows;
