@@ -4,7 +4,7 @@ import { seededRng } from "../../../src/kernel/rng.ts";
 import { openMemoryStore } from "../../../src/storage/memory/store.ts";
 import { SimCluster, type SimClusterOptions, THREE_REGIONS } from "../cluster.ts";
 import { SimTables } from "../tables.ts";
-import { allReady, del, get, json, put, shownAt } from "./kit.ts";
+import { allReady, del, get, json, ops, put, shownAt } from "./kit.ts";
 
 /** A cluster with a table over bucket `b`, whose files never fail. */
 function withTable(options: SimClusterOptions) {
@@ -108,5 +108,27 @@ it.each([
     await cluster.kernel.sleep(20_000);
     expect([...(await shownAt(cluster, "us")).keys()]).toEqual(["kept", "last"]);
     expect(keysAt("us")).toEqual(["kept", "last"]);
+  });
+});
+
+it("a record with required fields that is deleted beside an edit has no row", async () => {
+  const { cluster, declare, keysAt } = withTable({ seed: 1 });
+  const assign = (node: string, key: string, field: string) =>
+    ops(cluster, node, key, [{ op: "update", field, ops: [{ op: "assign", value: "x" }] }]);
+  await cluster.kernel.run(async () => {
+    await allReady(cluster);
+    await cluster.kernel.sleep(20_000);
+    await declare();
+    const body = JSON.stringify({ required: ["title"] });
+    await cluster.request("eu", { method: "PUT", path: "/v1/schemas/b", headers: json, body });
+    for (const key of ["deleted", "stays"]) await assign("eu", key, "title");
+    await cluster.kernel.sleep(10_000);
+    cluster.cutRegion("us");
+    await del(cluster, "eu", "deleted");
+    expect((await assign("us", "deleted", "note")).status).toBe(200);
+    cluster.heal();
+    await cluster.converged(30_000);
+    await cluster.kernel.sleep(10_000);
+    expect(cluster.names.map(keysAt)).toEqual([["stays"], ["stays"], ["stays"]]);
   });
 });
