@@ -38,9 +38,6 @@ const only = (...kept: Part[]): Keeps => Object.fromEntries(PARTS.map((part) => 
 const allBut = (...replaced: Part[]): Keeps => only(...PARTS.filter((part) => !replaced.includes(part)));
 const ALL = allBut();
 const NOTHING = only();
-/** Checks that all other parts stay. The way loses these parts although it shouldn't. */
-const unchecked = (...lost: Part[]): Keeps =>
-  Object.fromEntries(PARTS.filter((part) => !lost.includes(part)).map((part) => [part, true]));
 /** A plain overwrite of the field `name`, or a write whose author has seen all concurrent values. */
 const BUT_HIDDEN = allBut("hidden");
 const BUT_CONFLICTS = allBut("hidden", "hiddenElsewhere");
@@ -69,7 +66,8 @@ const HTTP: readonly Way[] = [
   ["http deleteKeys", "map", NOTHING, http(`DELETE /v1/kv/${BUCKET}?prefix=KEY`)],
   ["http patchRecord", "mergeable", ALL, patch(NEW)],
   ["http patchRecord", "register", /lossy-number/, patch(NEW)],
-  ["http patchRecord", "map", unchecked("hidden"), patch(NEW)],
+  // Like `assign`, this patch overwrites a whole field, and reads nothing.
+  ["http patchRecord", "map", BUT_HIDDEN, patch(NEW)],
   ["http patchRecord, removing a member", "mergeable", ALL, patch({ name: null })],
   ["http patchRecord, inside a field", "map", /lossy-number/, patch({ info: NEW })],
   ["http patchRecord, If-Match", "mergeable", ALL, patch(NEW, "ifMatch")],
