@@ -18,12 +18,15 @@ const WORDS_MAX = 500;
 const ALL_WORDS_MAX = 2_000;
 /** Splitting a longer hunk into words would block the node for too long. */
 const HUNK_CHARS_MAX = 2 ** 20;
+/** The lists of more lines would fill a small heap. */
+const SPLIT_LINES_MAX = 2 ** 19;
 
 /** The edits that turn one text into the other, from front to back. They cover only the words that differ, so that what
  *  others write next to them stays. */
 export function textEdits(before: string, after: string): TextEdit[] {
   let wordsLeft = ALL_WORDS_MAX;
-  return differences(linesOf(before), linesOf(after), LINES_MAX).flatMap((hunk) => {
+  const split = [before, after].some(hasTooManyLines) ? blocksOf : linesOf;
+  return differences(split(before), split(after), LINES_MAX).flatMap((hunk) => {
     const { at, removed, inserted } = hunk;
     if (removed.length + inserted.length > HUNK_CHARS_MAX) return [hunk];
     const limit = Math.min(WORDS_MAX, wordsLeft);
@@ -31,6 +34,17 @@ export function textEdits(before: string, after: string): TextEdit[] {
     wordsLeft -= Math.min(limit, 2 * words.length);
     return words.map((edit) => ({ ...edit, at: at + edit.at }));
   });
+}
+
+function hasTooManyLines(text: string): boolean {
+  let lines = 0;
+  for (let at = text.indexOf("\n"); at >= 0 && lines <= SPLIT_LINES_MAX; at = text.indexOf("\n", at + 1)) lines++;
+  return lines > SPLIT_LINES_MAX;
+}
+
+/** Like `linesOf`, but a line takes the short lines after it along. */
+function blocksOf(text: string): string[] {
+  return text.match(/[^\n]*\n(?:[^\n]{0,15}\n){0,63}|[^\n]+$/g) ?? [];
 }
 
 function linesOf(text: string): string[] {

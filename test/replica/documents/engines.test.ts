@@ -52,6 +52,10 @@ describe("a text put in the place of another", () => {
       { at: 4, removed: "two", inserted: "2" },
       { at: 18, removed: "", inserted: "!" },
     ]);
+    const lines = "\n".repeat(2 ** 20);
+    expect(textEdits(`${lines}one${lines}`, `${lines}two${lines}`)).toEqual([
+      { at: lines.length, removed: "one", inserted: "two" },
+    ]);
   });
 
   it("leaves what others write elsewhere meanwhile, formats, and things between the letters", async () => {
