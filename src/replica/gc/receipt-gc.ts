@@ -96,8 +96,9 @@ export class ReceiptGc {
   }
 }
 
+/** A damaged receipt may be of today, so it stays until its leaf is healed, or its bucket is forgotten. */
 function firstDayOf({ body }: RowRead): number {
-  if (!body) return Number.NEGATIVE_INFINITY;
+  if (!body) return Number.POSITIVE_INFINITY;
   return dayOf(Math.min(...readReceipt(body).duplicates.map(({ atMs }) => atMs)));
 }
 

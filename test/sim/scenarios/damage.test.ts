@@ -249,3 +249,28 @@ it("a retry is applied once at a node whose receipt of the request is damaged", 
     expect(await everywhere(cluster, "count")).toEqual([2, 2, 2]);
   });
 });
+
+it("the collection of receipts keeps a damaged one while an owner is unreachable, so that a retry still counts once", () => {
+  const cluster = new SimCluster({ seed: 1 });
+  return cluster.kernel.run(async () => {
+    await allReady(cluster);
+    const increment = async (node: string): Promise<string> =>
+      said(await ops(cluster, node, "count", [{ op: "increment", by: 2 }], "", { "idempotency-key": "once" }));
+    await increment("eu");
+    await cluster.converged();
+    cluster.crash("ap");
+    cluster.cutRegion("us");
+    const image = present(cluster.image("ap"), "it has a disk");
+    const { bucket, key } = present([...image.rows.values()].find(isReceipt), "it has the receipt");
+    cluster.restoreImage("ap", damageRow(image, bucket, key, "flip"));
+    cluster.start("ap");
+    await cluster.kernel.sleep(120_000);
+    expect([...present(cluster.image("ap"), "it has a disk").rows.values()].filter(isReceipt)).toHaveLength(1);
+    await increment("ap");
+    await cluster.kernel.sleep(2_000);
+    expect(await increment("ap")).toMatch(/^200/);
+    cluster.heal();
+    await cluster.converged(30_000);
+    expect(await everywhere(cluster, "count")).toEqual([2, 2, 2]);
+  });
+});
