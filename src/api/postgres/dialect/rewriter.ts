@@ -25,6 +25,10 @@ export class Rewriter {
       if (value === "(" || value === "[") open.push(at);
       else if (value === ")" || value === "]") this.#ends.set(open.pop() ?? -1, at);
     }
+    // After a rewrite, SQLite could take such a bracket for the start of a name.
+    const isUnclosed = ({ kind, value }: Token, at: number): boolean =>
+      kind === "symbol" && value === "[" && tokens[this.closes(at)]?.value !== "]";
+    if (tokens.some(isUnclosed)) throw new InputError("bad-sql", "syntax error: a [ is not closed");
   }
 
   /** The index of the matching closing bracket; the end of the statement if there is none. */

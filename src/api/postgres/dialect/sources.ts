@@ -2,6 +2,7 @@ import { Expressions, type FunctionTranslations } from "./expressions.ts";
 import type { Rewriter } from "./rewriter.ts";
 import { Scope, type Source } from "./scope.ts";
 import { refused } from "./terms.ts";
+import { quotedName } from "./tokens.ts";
 import type { Kind, Named } from "./type-inference.ts";
 
 /** The tables that exist, with their names in the rewritten statement. */
@@ -96,7 +97,7 @@ export abstract class Sources extends Expressions {
     const table = query === undefined ? this.#tables.columns(schema, name) : null;
     const to = this.at;
     const source = this.#aliased(from, end, name, query ?? table?.columns ?? null);
-    if (table?.alias) draft.put(from, to, this.at > to ? table.alias : `${table.alias} AS "${name}"`);
+    if (table?.alias) draft.put(from, to, this.at > to ? table.alias : `${table.alias} AS ${quotedName(name)}`);
     else if (schema === "public") draft.put(from, from + 2, "");
     return [source];
   }
@@ -116,11 +117,11 @@ export abstract class Sources extends Expressions {
     if (names.length === 0) return { name: alias, columns };
     // The remaining columns keep their names.
     const remaining = (columns ?? []).slice(names.length).map((column) => column.name);
-    const columnList = [...names, ...remaining].map((name) => `"${name.replaceAll('"', '""')}"`).join();
+    const columnList = [...names, ...remaining].map(quotedName).join();
     draft.put(
       from,
       this.at,
-      `(WITH "${alias}"(${columnList}) AS (SELECT * FROM ${draft.text(from, to)}) SELECT * FROM "${alias}") AS "${alias}"`,
+      `(WITH ${quotedName(alias)}(${columnList}) AS (SELECT * FROM ${draft.text(from, to)}) SELECT * FROM ${quotedName(alias)}) AS ${quotedName(alias)}`,
     );
     return { name: alias, columns: called(columns ?? names.map((name) => ({ name, kind: null })), names) };
   }
@@ -134,7 +135,11 @@ export abstract class Sources extends Expressions {
     this.at = close + 1;
     if (name === "string_to_array" && this.isCatalogue) {
       const alias = draft.tokens[this.at]?.value ?? name;
-      draft.put(from, this.at, `(SELECT ${draft.text(open + 1, this.nextComma(open + 1, close))} AS "${alias}")`);
+      draft.put(
+        from,
+        this.at,
+        `(SELECT ${draft.text(open + 1, this.nextComma(open + 1, close))} AS ${quotedName(alias)})`,
+      );
       return this.#aliased(from, end, name, [{ name: alias, kind: "text" }]);
     }
     if (name !== "generate_series") {
@@ -153,7 +158,11 @@ export abstract class Sources extends Expressions {
     // The function's only column has the same name as its table.
     const column =
       this.at < end && alias && alias.kind !== "symbol" && !JOINS.includes(alias.value) ? alias.value : name;
-    draft.put(from, this.at, `(WITH RECURSIVE _series(_n) AS (${counted}) SELECT _n AS "${column}" FROM _series)`);
+    draft.put(
+      from,
+      this.at,
+      `(WITH RECURSIVE _series(_n) AS (${counted}) SELECT _n AS ${quotedName(column)} FROM _series)`,
+    );
     return this.#aliased(from, end, name, [{ name: column.toLowerCase(), kind: "integer" }]);
   }
 

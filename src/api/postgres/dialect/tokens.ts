@@ -38,6 +38,7 @@ export const STATEMENT_CHARS_MAX = 65_536;
 const ESCAPES: Readonly<Record<string, string>> = { b: "\b", f: "\f", n: "\n", r: "\r", t: "\t" };
 
 export const quoted = (text: string): string => `'${text.replaceAll("'", "''")}'`;
+export const quotedName = (name: string): string => `"${name.replaceAll('"', '""')}"`;
 
 /** The statements of a simple query, which may have several. Each has at least one token, and is read only when it is asked for.
  *  Throws InputError `bad-sql` for a quote that doesn't end, or a statement that is too long. */
