@@ -5,6 +5,7 @@ import type { Rewriter } from "./rewriter.ts";
 import { Scope } from "./scope.ts";
 import { called, Sources, type Tables } from "./sources.ts";
 import { refused } from "./terms.ts";
+import { quotedName } from "./tokens.ts";
 import { commonKind, type Kind, type Named, type Param, type Typed } from "./type-inference.ts";
 
 const CLAUSES = ["from", "where", "group", "having", "window"];
@@ -237,7 +238,7 @@ export class Statements extends Sources {
     const isQualified = column !== null && this.isCatalogue && end > from + 1;
     // SQLite would name the column after the rewritten text.
     if (isQualified || (column === null && draft.isTouched(from, end)))
-      draft.put(from, end, `${draft.text(from, end)} AS "${name.replaceAll('"', "")}"`);
+      draft.put(from, end, `${draft.text(from, end)} AS ${quotedName(name)}`);
     return { name, kind, type };
   }
 }
