@@ -1,5 +1,7 @@
 import type { Command } from "commander";
 import { batchSchema } from "../../../src/api/http/handler/schemas.ts";
+// A node loads this module on demand, and Vite's loader can't run inside a simulation.
+import "../../../src/api/http/openapi.ts";
 import { KEY_COMMANDS } from "../../../src/api/redis/key-commands/table.ts";
 import { PROGRAM_COMMANDS } from "../../../src/api/redis/programs/table.ts";
 import { BUCKET_HANDLERS, OBJECT_HANDLERS } from "../../../src/api/s3/operations/dispatch.ts";
