@@ -53,4 +53,17 @@ export const EXCEPTIONS: readonly Exception[] = [
     example: "absent register: SET K b KEEPTTL ‖ SETEX K 7200 b",
     excuses: ({ start, result, expected }) => start.writes.length === 0 && withoutTtl(result) === withoutTtl(expected),
   },
+  {
+    name: "the removal of a member of a JSON value",
+    reason:
+      "A patch stores the whole new value, which stays beside a concurrent delete or overwrite. In order, a patch that " +
+      "only removes members would leave nothing behind. Readers could know that only if every delete and overwrite " +
+      "left a tombstone.",
+    example: 'register: PATCH {"name":null} ‖ DELETE',
+    excuses: ({ start, operations, result }) =>
+      start.kind === "register" &&
+      operations.some(({ name }) => name.startsWith('PATCH {"name":null}')) &&
+      operations.some(({ name }) => !name.startsWith("PATCH")) &&
+      /^"?\{\}"?$/.test(withoutTtl(result)),
+  },
 ];

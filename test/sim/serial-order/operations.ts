@@ -90,7 +90,7 @@ const HTTP_VALUE_WRITES: readonly HttpWrite[] = [
   { name: "PUT a", kinds: ["register"], method: "PUT", route: "kv", body: '{"name":"a"}' },
   patch(["register", "map"], { city: "Oslo" }),
   patch(["register"], { name: "new" }),
-  variant(patch(["map"], { name: null })),
+  variant(patch(["register", "map"], { name: null })),
 ];
 
 const withTtl = (write: HttpWrite, ttl: string): HttpWrite => ({
