@@ -109,7 +109,7 @@ function draw(kind: Kind, name: string, rng: Rng): Drawn {
       const isRemoval = percent < 25;
       return {
         name,
-        effects: [{ kind: isRemoval ? "remove" : "write", place }],
+        effects: [isRemoval ? { kind: "remove", place } : { kind: "write", place, keepsHidden: true }],
         ask: {
           method: "PATCH",
           path: recordPath(kind),

@@ -1,5 +1,5 @@
 import type { DotKey, Op, Row } from "../../../crdt/index.ts";
-import { samePath } from "../../../crdt/index.ts";
+import { samePath, startsWith } from "../../../crdt/index.ts";
 import { conflictsOf } from "../../core/conflicts/conflict.ts";
 import { hiddenIn } from "../../core/conflicts/hidden-values.ts";
 import type { Policy } from "../../core/conflicts/policy.ts";
@@ -21,13 +21,17 @@ export function mergePatchOps(row: Row, patch: unknown, policy: Policy, opsMax: 
   if ((shown === null || shown.type === "map") && isObject(patch) && countFields(shown?.fields, patch) > opsMax)
     throw new InputError("too-many-ops", `a patch changes at most ${opsMax} fields`);
   const ops = opsOf(shown, patch, merges);
+  // A read under the policy `siblings` shows all values of a field.
+  const assignments = policy.name === "siblings" ? [] : ops.filter((op) => op.path.length > 0 && "slot" in op);
+  const isChanged = (path: readonly string[]): boolean =>
+    merges.some((at) => samePath(at, path)) || assignments.some((op) => startsWith(path, op.path));
   return {
     ops,
     merges,
     hasOwnValues: (shown !== null && shown.type !== "map") || !isFlat(patch),
     unseen: new Set(
       conflictsOf(row, policy)
-        .filter(({ path }) => merges.some((at) => samePath(at, path)))
+        .filter(({ path }) => isChanged(path))
         .flatMap((conflict) => hiddenIn(conflict, policy)),
     ),
   };
@@ -39,7 +43,8 @@ export interface Patched {
   readonly merges: readonly (readonly string[])[];
   /** False if the operations follow from the patch alone, so that every node that has a map there makes the same ones. */
   readonly hasOwnValues: boolean;
-  /** The dots of the siblings of the values that the patch was merged into. The patch doesn't apply to these siblings, so they stay. */
+  /** The dots of the hidden siblings of the values that the patch changes, which stay. The removal of a field is a plain delete:
+   *  if its hidden values stayed, one of them would become the field's value. */
   readonly unseen: ReadonlySet<DotKey>;
 }
 

@@ -69,7 +69,8 @@ function takenOf(id: KeyId, sent: readonly SentRequest[], ledger: Ledger): Taken
     const { request, firstMs } = requests.get(nameOf(write)) ?? {};
     if (!request) continue; // what nodes write by themselves changes nothing that a client sees
     const here = new Set([...write.here].flatMap((other) => copies.get(other) ?? []));
-    const copy = { request, here, lacksSome: lacksSome(write), spared: sparedBy(write, firstMs) };
+    const replaced = replacedBy(write);
+    const copy = { request, here, lacksSome: lacksSome(write), replaced, spared: sparedBy(write, replaced, firstMs) };
     copies.set(write, copy);
     twin.take(copy);
   }
@@ -78,14 +79,17 @@ function takenOf(id: KeyId, sent: readonly SentRequest[], ledger: Ledger): Taken
 
 const nameOf = ({ entry }: Written): string => entry.stamp.reason ?? "";
 
+function replacedBy({ here, removes }: Written): Set<string> {
+  return new Set([...here].filter(({ cells }) => cells.keys().some((dot) => removes.has(dot))).map(nameOf));
+}
+
 /** A retry may leave what is newer than its first attempt, in truth or by the nodes' clocks. It must replace all else. */
-function sparedBy(retry: Written, firstMs: number | undefined): Set<string> {
+function sparedBy(retry: Written, replaced: ReadonlySet<string>, firstMs: number | undefined): Set<string> {
   if (firstMs === undefined) return new Set();
   const firstStampMs = retry.entry.stamp.hlc.ms - (retry.atMs - firstMs);
   const here = [...retry.here];
   const newer = here.filter(({ atMs, entry }) => atMs > firstMs || entry.stamp.hlc.ms > firstStampMs).map(nameOf);
-  const replaced = here.filter(({ cells }) => [...cells.keys()].some((dot) => retry.removes.has(dot))).map(nameOf);
-  return new Set(newer.filter((name) => !replaced.includes(name)));
+  return new Set(newer).difference(replaced);
 }
 
 /** Did somebody remove what hadn't come to this node? */

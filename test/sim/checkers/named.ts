@@ -2,7 +2,8 @@
 
 /** What a request does to one place of its record: the record itself, a field, an element. */
 export type Effect =
-  | { readonly kind: "write"; readonly place: string }
+  /** With `keepsHidden`, it replaces only the one value that its node showed there. */
+  | { readonly kind: "write"; readonly place: string; readonly keepsHidden?: true }
   /** Without a place: all that is there. */
   | { readonly kind: "remove"; readonly place?: string }
   | { readonly kind: "count"; readonly by: number }
@@ -22,6 +23,8 @@ export interface Copy {
   readonly lacksSome?: boolean;
   /** The names of requests that came after this one was first sent, and beside whose values this retry has put its own. */
   readonly spared?: ReadonlySet<string>;
+  /** The names of the requests whose values its entry removes. That tells which of several values its node showed. */
+  readonly replaced?: ReadonlySet<string>;
 }
 
 /** A value: the name of its request, and its place. */
@@ -69,8 +72,11 @@ export class NamedTwin {
     for (const effect of request.effects) {
       if (effect.kind !== "write" && effect.kind !== "remove") continue;
       const by = effect.kind === "write" ? [request.name, effect.place].join(END) : null;
-      for (const value of [...stands].filter((one) => by === null || !copy.spared?.has(nameOf(one))))
-        if (value !== by && (effect.place === undefined || placeOf(value) === effect.place)) pairs.push([value, by]);
+      const there = [...stands].filter(
+        (value) => value !== by && (effect.place === undefined || placeOf(value) === effect.place),
+      );
+      const seen = effect.kind === "write" && effect.keepsHidden ? this.#shownAmong(there, copy) : there;
+      for (const value of seen) if (by === null || !copy.spared?.has(nameOf(value))) pairs.push([value, by]);
       if (by !== null) adds.push(by);
     }
     this.#taken.set(copy, { adds, pairs });
@@ -80,6 +86,13 @@ export class NamedTwin {
       copy,
       [...here].filter((other) => (isReset ? other.request.effects.some(isCount) : names.has(other.request.name))),
     );
+  }
+
+  /** A node shows one of several concurrent values. The copy has replaced that one, or has spared it as a retry. */
+  #shownAmong(values: readonly Value[], { request, replaced, spared }: Copy): readonly Value[] {
+    const removed = values.filter((value) => replaced?.has(nameOf(value)));
+    if (removed.length > 1) this.wrong.add(`${request.name} replaced a hidden value: ${removed.map(nameOf)}`);
+    return removed.length > 0 || values.some((value) => spared?.has(nameOf(value))) ? removed : values;
   }
 
   /** A repetition must not take away what came after its request. */

@@ -51,8 +51,8 @@ function mayRefuse({ subject, history, requests }: Case, at: number, refusal: st
 
 /** @returns `violations`, which no exception can excuse, and `differences` */
 export function check(outcome: Outcome): { violations: string[]; differences: Difference[] } {
-  const { one, refusals, atRest, afterExpiry, appliedAgain, oversoldAt } = outcome;
-  const writes = writesOf(one, new Set(refusals.keys()));
+  const { one, refusals, hidden, atRest, afterExpiry, appliedAgain, oversoldAt } = outcome;
+  const writes = writesOf(one, new Set(refusals.keys()), hidden);
   const violations = [
     ...[...refusals].flatMap(([at, refusal]) => (mayRefuse(one, at, refusal) ? [] : `refuses step ${at}: ${refusal}`)),
     ...appliedAgain.map((request) => `doesn't replay a last retry of ${request}`),

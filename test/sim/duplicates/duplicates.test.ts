@@ -27,6 +27,7 @@ const REGRESSIONS: readonly string[] = [
   "register, a: put, b: put, c: put; eu a, eu b, eu c, us a, ap c, ap b",
   "map, a: assign f, b: assign f+g; eu a, eu b, us b, us a",
   "patched map, a: patch f, b: patch f to null; eu a, eu b, us a",
+  "patched map, a: patch f, b: patch f, c: patch f; eu a, us b, sync eu+us, eu c, ap a",
   "empty stock, a: deliver, b: deliver without a key, c: deliver without a key; eu a, eu b, us a, us c",
   "empty stock, a: deliver, b: sell without a key; us a, sync eu+us+ap, rollback eu, eu a, us b",
   "flag, a: enable, b: disable; eu a, eu b, us a, us b; truncated logs",

@@ -25,14 +25,23 @@ export interface Expected {
   readonly optional: readonly string[];
 }
 
-/** @param refused the indexes of the acceptances that their nodes refused */
-export function writesOf({ subject, history, requests }: Case, refused: ReadonlySet<number>): Write[] {
+/** @param refused the indexes of the acceptances that their nodes refused
+ *  @param hidden by the index of an acceptance, the requests that it hasn't seen although its node had them */
+export function writesOf(
+  { subject, history, requests }: Case,
+  refused: ReadonlySet<number>,
+  hidden: ReadonlyMap<number, readonly unknown[]>,
+): Write[] {
   const writes = requests.map((request): Write => ({ ...request, seenBy: [] }));
   const accepted = history.acceptances
     .map(({ request, seen }, at) => ({ at, seen, write: present(writes[request], "a request of the case") }))
     .filter(({ at }) => !refused.has(at));
   for (const { at, write } of accepted)
-    write.seenBy.push(accepted.filter(({ seen }) => seen.includes(at)).map((later) => later.write));
+    write.seenBy.push(
+      accepted
+        .filter((later) => later.seen.includes(at) && !hidden.get(later.at)?.includes(write.name))
+        .map((later) => later.write),
+    );
   const made = writes.filter(({ seenBy }) => seenBy.length > 0);
   return subject.start ? [{ name: START, operation: subject.start, hasKey: false, seenBy: [made] }, ...made] : made;
 }

@@ -21,6 +21,8 @@ export interface Outcome {
   readonly one: Case;
   /** The responses that refused acceptances, by the indexes of these. */
   readonly refusals: Map<number, string>;
+  /** For the acceptances that keep hidden values: the requests whose values their node hid, by the same indexes. */
+  readonly hidden: Map<number, readonly unknown[]>;
   /** The record at each node, when all have synced. */
   readonly atRest: Shown[];
   /** The same after all TTLs have passed. Empty if no request has a TTL. */
@@ -131,11 +133,20 @@ async function happen(c: SimCluster, { kind, nodes }: Event, schedule: Schedule,
   await sync(c, NAMES, schedule);
 }
 
-async function accept(c: SimCluster, { one, key, refusals }: Running, phase: number): Promise<void> {
+/** The concurrent values of a map's fields that a plain read doesn't show. */
+async function hiddenValues(c: SimCluster, node: string, key: string): Promise<unknown[]> {
+  const shown = Object.values((await c.getJson(node, `/v1/kv/b/${key}`)) as object);
+  const { siblings } = (await c.getJson(node, `/v1/kv/b/${key}?siblings`)) as Shown;
+  return siblings.filter(({ path, value }) => path && !shown.includes(value)).map(({ value }) => value);
+}
+
+async function accept(c: SimCluster, { one, key, refusals, hidden }: Running, phase: number): Promise<void> {
   for (const [at, acceptance] of one.history.acceptances.entries()) {
     if (acceptance.phase !== phase) continue;
     const request = present(one.requests[acceptance.request], "a request of the case");
-    const { refusal } = await sendRequest(c, one.schedule.names[acceptance.node] ?? "", key, request);
+    const node = one.schedule.names[acceptance.node] ?? "";
+    if (request.operation.keepsHidden) hidden.set(at, await hiddenValues(c, node, key));
+    const { refusal } = await sendRequest(c, node, key, request);
     if (refusal) refusals.set(at, refusal);
   }
 }
@@ -192,6 +203,7 @@ export async function run(schedule: Schedule, cases: readonly Case[]): Promise<R
       one,
       key: `k${at}`,
       refusals: new Map(),
+      hidden: new Map(),
       atRest: [],
       afterExpiry: [],
       appliedAgain: [],

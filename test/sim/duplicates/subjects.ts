@@ -20,6 +20,8 @@ export interface Operation {
   readonly name: string;
   /** The places at which it replaces the values that it has seen by its own. */
   readonly assigns?: readonly string[];
+  /** It replaces only the value that its node shows, and leaves the concurrent ones. */
+  readonly keepsHidden?: true;
   /** The places at which it removes what it has seen. */
   readonly removes?: readonly string[] | "all";
   /** What it adds to the counter, in multiples of the request's weight. */
@@ -83,7 +85,7 @@ const REMOVE_E = removing("remove e", "e", posted({ op: "remove", elements: ["e"
 const REMOVE_F = removing("remove f", "f", posted({ op: "removeField", field: "f" }));
 const INCREMENT_N = counting("increment n", 1, (by) => inField("n", { op: "increment", by }));
 const REMOVE_N = removing("remove n", COUNT, posted({ op: "removeField", field: "n" }));
-const PATCH_F: Operation = { name: "patch f", assigns: ["f"], write: (f) => patched({ f }) };
+const PATCH_F: Operation = { name: "patch f", assigns: ["f"], keepsHidden: true, write: (f) => patched({ f }) };
 const PATCH_NULL = removing("patch f to null", "f", patched({ f: null }));
 const bound = (counts: number): Operation => counting("bound", counts, (value) => ({ op: "bound", value, min: 0 }));
 const DELIVER = counting("deliver", DELIVERY, (by) => ({ op: "giveBack", by }));

@@ -66,9 +66,10 @@ const HTTP: readonly Way[] = [
   ["http deleteKeys", "map", NOTHING, http(`DELETE /v1/kv/${BUCKET}?prefix=KEY`)],
   ["http patchRecord", "mergeable", ALL, patch(NEW)],
   ["http patchRecord", "register", /lossy-number/, patch(NEW)],
-  // Like `assign`, this patch overwrites a whole field, and reads nothing.
-  ["http patchRecord", "map", BUT_HIDDEN, patch(NEW)],
+  ["http patchRecord", "map", ALL, patch(NEW)],
   ["http patchRecord, removing a member", "mergeable", ALL, patch({ name: null })],
+  // Like `removeField`, this is a plain delete of the field.
+  ["http patchRecord, removing a field", "map", BUT_HIDDEN, patch({ name: null })],
   ["http patchRecord, inside a field", "map", /lossy-number/, patch({ info: NEW })],
   ["http patchRecord, If-Match", "mergeable", ALL, patch(NEW, "ifMatch")],
   ["http patchRecord, If-Match", "map", ALL, patch(NEW, "ifMatch")],
