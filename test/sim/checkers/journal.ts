@@ -1,5 +1,6 @@
 import type { Cell, DotKey, DuplicatedValue, Duplicates, Row } from "../../../crdt/index.ts";
-import { dotKey, EMPTY_ROW, isTombstone, mayExpire, onceOf } from "../../../crdt/index.ts";
+import { dotKey, EMPTY_ROW, isTombstone, mayExpire, onceOf, samePath } from "../../../crdt/index.ts";
+import { equalBytes } from "../../../src/kernel/bytes.ts";
 import { readJournalRecord } from "../../../src/replica/write/conflict-journal.ts";
 import type { JournalRecord } from "../../../src/storage/store.ts";
 import type { DiskState, Written } from "./disk-state.ts";
@@ -9,7 +10,7 @@ import { conflictDots, without } from "./naive.ts";
 
 /** The concurrent values of a key that a commit takes from a disk, and that no journal record of it holds. */
 export function journalGap(
-  { damaged, rows }: Pick<DiskState, "damaged" | "rows">,
+  { applied, damaged, rows }: Pick<DiskState, "applied" | "damaged" | "rows">,
   id: KeyId,
   after: Row,
   commit: { readonly journal: readonly JournalRecord[]; readonly writes: readonly Written[] },
@@ -25,6 +26,8 @@ export function journalGap(
   const writes = commit.writes.filter(({ key }) => keyId(key) === id);
   const copies = rows.get(id)?.copies;
   const hidden = new Set(after.copies?.values.flatMap((value) => (isHidden(value) ? value.dots.map(dotKey) : [])));
+  // A duplicate that this commit both adds and removes is no longer in the row's list.
+  for (const dot of duplicatesOfReplaced(writes, applied, rows.get(id) ?? EMPTY_ROW)) hidden.add(dot);
   // A tombstone hides a value that arrives in this commit, so that value conflicts with nothing.
   const tombstones = [...(rows.get(id)?.cells ?? [])].filter(([, cell]) => isTombstone(cell));
   const stored = { ...before, cells: new Map([...before.cells, ...tombstones]) };
@@ -34,6 +37,20 @@ export function journalGap(
   for (const record of commit.journal)
     if (keyId(record) === id) for (const { dot } of readJournalRecord(record).lost) kept.add(dotKey(dot));
   return gone.filter((dot) => !kept.has(dot));
+}
+
+/** The values of these writes whose request the disk had from another node, and whose value from there it had removed already. */
+function duplicatesOfReplaced(writes: readonly Written[], applied: ReadonlySet<Written>, before: Row): DotKey[] {
+  return writes.flatMap(({ key, entry: { request, alike }, cells }) => {
+    if (!request || !alike?.hasSameValues) return [];
+    const replaced = [...applied]
+      .filter((other) => keyId(other.key) === keyId(key) && !writes.includes(other))
+      .filter((other) => other.entry.request && equalBytes(other.entry.request.id, request.id))
+      .flatMap((other) => [...other.cells].filter(([dot]) => !before.cells.has(dot)));
+    return [...cells]
+      .filter(([, { path }]) => replaced.some(([, cell]) => samePath(cell.path, path)))
+      .map(([dot]) => dot);
+  });
 }
 
 const isHidden = ({ isOver, stands }: DuplicatedValue): boolean => isOver && !stands;
