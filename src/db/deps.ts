@@ -15,6 +15,7 @@ export interface DatabaseDeps {
   readonly config: Config;
   readonly env: Pick<
     Env,
+    | "account"
     | "clock"
     | "timers"
     | "spans"

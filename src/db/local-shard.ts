@@ -46,7 +46,7 @@ export interface LocalShard extends DatabaseDeps {
 /** The shard of the data that every node holds. */
 export function openEverywhere(deps: DatabaseDeps, namesUnder: LocalShard["namesUnder"]): LocalShard {
   const policies = new Policies(() => deps.plane.state);
-  const requestMemory = new RequestMemory(deps.config, sizesOf(deps.env));
+  const requestMemory = new RequestMemory(deps.config, sizesOf(deps.env), deps.env.account);
   const idempotency = new Idempotency(deps.env.sha256, sizesOf(deps.env));
   return open({ ...deps, requestMemory, namesUnder }, EVERYWHERE, policies, idempotency);
 }

@@ -2,63 +2,54 @@ import { InputError } from "../kernel/assert.ts";
 import type { MemorySizes } from "../kernel/memory-sizes.ts";
 import { Unavailable } from "../replica/types/unavailable.ts";
 import type { Limits } from "../runtime/config/types.ts";
-import { receivedBytesMax, requestWeightMax, SMALL_WEIGHT, totalWeightMax } from "./request-limits.ts";
+import type { MemoryAccount, MemoryClaim } from "../runtime/env/memory-account.ts";
+import { accountBytesMin, lineWeightMax, requestWeightMax } from "./request-limits.ts";
 
-// Admission by memory. Each request has one budget, which all its parts share, and all budgets draw on the node's memory.
+// Admission by memory. Each request has one budget, which all its parts share, and all budgets draw on the node's account.
 // A request that is too heavy by itself gets 413. One that doesn't fit beside the others gets 503. It doesn't wait, because
 // requests that each hold a part of the memory could wait for each other.
 
 /** The node has no room for a request now. */
 export class NoMemory extends Unavailable {
   constructor() {
-    super("overloaded", "other requests in progress take the memory that this one needs: retry shortly");
+    super("overloaded", "other work in progress takes the memory that this one needs: retry shortly");
   }
 }
 
-/** What all requests in progress at a node have taken. */
+/** Makes the budgets of a node's requests. */
 export class RequestMemory {
-  weight = 0;
-  receivedBytes = 0;
   readonly #config: { readonly limits: Limits };
   readonly #sizes: MemorySizes;
+  readonly #account: MemoryAccount;
 
-  constructor(config: { readonly limits: Limits }, sizes: MemorySizes) {
+  constructor(config: { readonly limits: Limits }, sizes: MemorySizes, account: MemoryAccount) {
     this.#config = config;
     this.#sizes = sizes;
-  }
-
-  get weightMax(): number {
-    return totalWeightMax(this.#config.limits, this.#sizes);
-  }
-
-  get reserveWeight(): number {
-    return this.#sizes.reserveWeight;
-  }
-
-  get receivedBytesMax(): number {
-    return receivedBytesMax(this.#config.limits, this.#sizes);
+    this.#account = account;
+    account.bytesMin = () => accountBytesMin(config.limits);
   }
 
   /** The caller must release the budget. */
   forRequest(): RequestBudget {
-    return new RequestBudget(this, requestWeightMax(this.#config.limits, this.#sizes), requestTooHeavy);
+    const weightMax = requestWeightMax(this.#config.limits, this.#sizes);
+    return new RequestBudget(this.#account.claim("requests"), weightMax, requestTooHeavy);
   }
 
   /** A budget for one line of an import. The caller must release it. */
   forLine(): RequestBudget {
-    return new RequestBudget(this, this.weightMax, lineTooHeavy);
+    const weightMax = lineWeightMax(this.#config.limits, this.#sizes);
+    return new RequestBudget(this.#account.claim("requests"), weightMax, lineTooHeavy);
   }
 }
 
 export class RequestBudget {
-  readonly #memory: RequestMemory;
+  readonly #claim: MemoryClaim;
   readonly #weightMax: number;
   readonly #tooHeavy: (mebibytes: number) => InputError;
   #weight = 0;
-  #receivedBytes = 0;
 
-  constructor(memory: RequestMemory, weightMax: number, tooHeavy: (mebibytes: number) => InputError) {
-    this.#memory = memory;
+  constructor(claim: MemoryClaim, weightMax: number, tooHeavy: (mebibytes: number) => InputError) {
+    this.#claim = claim;
     this.#weightMax = weightMax;
     this.#tooHeavy = tooHeavy;
   }
@@ -79,32 +70,25 @@ export class RequestBudget {
   /** To be called before something of this weight is built. Throws InputError or NoMemory. */
   charge(weight: number): void {
     this.mustAllow(weight);
-    const memory = this.#memory;
-    const reserve = this.#weight + weight <= SMALL_WEIGHT ? 2 * memory.reserveWeight : memory.reserveWeight;
-    if (memory.weight + weight > memory.weightMax + reserve) throw new NoMemory();
-    memory.weight += weight;
+    this.receive(weight);
     this.#weight += weight;
   }
 
   /** Returns weight that was charged for something that is no longer in use. */
   refund(weight: number): void {
     const held = Math.min(weight, this.#weight);
-    this.#memory.weight -= held;
+    this.#claim.resize(this.#claim.bytes - held);
     this.#weight -= held;
   }
 
-  /** To be called before a chunk of a large body is kept. Throws NoMemory. */
+  /** To be called before a chunk of a large body is kept. It lies outside the heap, and has no weight. Throws NoMemory. */
   receive(bytes: number): void {
-    const memory = this.#memory;
-    if (memory.receivedBytes + bytes > memory.receivedBytesMax) throw new NoMemory();
-    memory.receivedBytes += bytes;
-    this.#receivedBytes += bytes;
+    if (!this.#claim.tryResize(this.#claim.bytes + bytes)) throw new NoMemory();
   }
 
   release(): void {
-    this.refund(this.#weight);
-    this.#memory.receivedBytes -= this.#receivedBytes;
-    this.#receivedBytes = 0;
+    this.#weight = 0;
+    this.#claim.release();
   }
 }
 

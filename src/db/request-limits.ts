@@ -51,9 +51,6 @@ export const WEIGHTS = {
 const USUAL_BODY_BYTES = 16 * MIB;
 export const WEIGHT_PER_BODY_BYTE = 8;
 
-/** A request up to this weight is small. */
-export const SMALL_WEIGHT: number = MIB;
-
 type BodyLimit = Pick<Limits, "bodyBytes">;
 
 function weightForBodies({ bodyBytes }: BodyLimit): number {
@@ -66,13 +63,13 @@ export function requestWeightMax(limits: BodyLimit, sizes: MemorySizes): number 
   return Math.max(sizes.requestWeight, weightForBodies(limits));
 }
 
-/** The most that all requests in progress may weigh. It is also the limit of an import's line, which the user can't split:
- *  a node with enough memory must accept each record of an export. */
-export function totalWeightMax(limits: BodyLimit, sizes: MemorySizes): number {
-  return Math.max(sizes.requestsWeight, weightForBodies(limits));
+/** The most that a line of an import may weigh. The user can't split a line, so a node with enough memory must accept each
+ *  record of an export. */
+export function lineWeightMax(limits: BodyLimit, sizes: MemorySizes): number {
+  return Math.max(sizes.lineWeight, weightForBodies(limits));
 }
 
-/** The most bytes of large bodies that a node holds. They lie outside the heap. */
-export function receivedBytesMax(limits: BodyLimit, sizes: MemorySizes): number {
-  return sizes.receivedPerWeight * totalWeightMax(limits, sizes);
+/** The least size of the node's account in which the heaviest request fits beside its body. */
+export function accountBytesMin(limits: BodyLimit): number {
+  return 1.5 * weightForBodies(limits);
 }

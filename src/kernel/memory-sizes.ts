@@ -16,8 +16,8 @@
 //     6 MiB  deferred rows
 //    22 MiB  SQLite: the writer's pages 4, the readers' pages 4, the key filter 8, two memtables of 3
 //    10 MiB  replication: the log's tail 2, the windows of two peers 1, pulls 4, snapshot pages 2, a backup's file 1
-//    37 MiB  requests in progress, with the reserve for small ones
-//    53 MiB  garbage that waits for a collection, and compiled code
+//    54 MiB  account of the work in progress, with the reserve for small requests
+//    36 MiB  garbage that waits for a collection, and compiled code
 //   -------
 //   256 MiB
 //
@@ -90,14 +90,14 @@ export interface MemorySizes {
   /** One file of a backup, before compression. Larger: fewer requests to the archive. */
   readonly backupFileBytes: number;
 
+  /** The account, from which all work in progress draws (runtime/env/memory-account.ts). */
+  readonly accountBytes: number;
+  /** Room for small requests beyond the account. */
+  readonly reserveBytes: number;
   /** One request. */
   readonly requestWeight: number;
-  /** All requests in progress. */
-  readonly requestsWeight: number;
-  /** Room for small requests beyond `requestsWeight`, so that neither kind of request can starve the other. */
-  readonly reserveWeight: number;
-  /** The bytes of large bodies that a node may hold outside the heap, for each byte of `requestsWeight`. */
-  readonly receivedPerWeight: number;
+  /** One line of an import. */
+  readonly lineWeight: number;
   /** The stored rows of the transactions in progress, or of one page. */
   readonly rowsWeight: number;
   /** The long-lived calls of callers with rules on keys, such as change feeds. */
@@ -169,10 +169,11 @@ export function memorySizes(limitBytes: number, heapLimitBytes: number): MemoryS
     snapshotPageBytes: scaled(8),
     backupFileBytes: scaled(8),
 
+    // The heaviest request must fit together with its body.
+    accountBytes: Math.floor(1.5 * requestWeight),
+    reserveBytes: scaled(16),
     requestWeight,
-    requestsWeight: requestWeight,
-    reserveWeight: scaled(8),
-    receivedPerWeight: isAmple ? 2 : 1,
+    lineWeight: requestWeight,
     rowsWeight: ofHeap(0.18),
     streamsBytes: ofHeap(2 / 3),
     membershipsBytes: ofHeap(1 / 8),

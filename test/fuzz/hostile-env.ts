@@ -1,6 +1,8 @@
 import { InputError, present } from "../../src/kernel/assert.ts";
+import { sizesOf } from "../../src/kernel/memory-sizes.ts";
 import { seededRng } from "../../src/kernel/rng.ts";
 import type { Env, Log, Stream, StreamHandlers } from "../../src/runtime/env/env.ts";
+import { MemoryAccount } from "../../src/runtime/env/memory-account.ts";
 import { sha256 } from "../../src/runtime/env/real/env.ts";
 import type { MemoryRaftStore } from "../../src/storage/memory/raft-store.ts";
 
@@ -58,6 +60,7 @@ export class HostileEnv {
         openRaftStore: () => Promise.resolve(this.raft),
         readText: never,
       },
+      account: new MemoryAccount(sizesOf()),
       sha256,
       aead: { seal: never, open: never } as unknown as Env["aead"],
       secretBytes: (length) => new Uint8Array(length).fill(7),

@@ -6,6 +6,7 @@ import { RequestMemory } from "../../src/db/request-budget.ts";
 import { type MemorySizes, memorySizes, sizesOf } from "../../src/kernel/memory-sizes.ts";
 import { configOfNode } from "../../src/runtime/config/config.ts";
 import type { Config } from "../../src/runtime/config/types.ts";
+import { MemoryAccount } from "../../src/runtime/env/memory-account.ts";
 import { memoryLimit } from "../../src/runtime/env/real/memory-limit.ts";
 import { settingsOf } from "../runtime/config/settings-of.ts";
 
@@ -34,7 +35,7 @@ test("the plan for 256 MiB adds up, and names the sizes that are derived", () =>
     deferred: 128 * MIB * s.deferredShare,
     SQLite: s.writerCacheBytes + 4 * MIB + s.keyFilterBytes + 2 * 24 * MIB * s.memtableShare,
     replication: s.logTailBytes + 2 * s.pushWindowBytes + s.pulledBytes + 2 * s.snapshotPageBytes + s.backupFileBytes,
-    requests: s.requestsWeight + 2 * s.reserveWeight,
+    account: s.accountBytes + s.reserveBytes,
   };
   const planned = Object.fromEntries(rows.map(([, mib, name]) => [name, Number(mib)]));
   for (const [name, bytes] of Object.entries(derived)) expect(Math.ceil(bytes / MIB), name).toBe(planned[name]);
@@ -51,7 +52,7 @@ test("no size shrinks when the memory grows, and from 2 GiB on only the heap mat
   expect(memorySizes(2 * GIB, 352 * MIB)).toMatchObject({
     rowCacheBytes: 64 * MIB,
     requestWeight: 128 * MIB,
-    redisBytes: 88 * MIB,
+    accountBytes: 192 * MIB,
     heapGrowthPercent: null,
   });
 });
@@ -59,7 +60,7 @@ test("no size shrinks when the memory grows, and from 2 GiB on only the heap mat
 test("in a small container, the budgets follow the memory and not V8's limit", () => {
   expect(memorySizes(256 * MIB, 4 * GIB)).toEqual(SMALL);
   const allows = (config: Config, weight: number): boolean =>
-    new RequestMemory(config, SMALL).forRequest().allows(weight);
+    new RequestMemory(config, SMALL, new MemoryAccount(SMALL)).forRequest().allows(weight);
   expect([34, 35].map((mib) => allows(configWith(), mib * MIB))).toEqual([true, false]);
   expect(allows(configWith({ "limits.body_bytes": 32 * MIB }), 256 * MIB)).toBe(true);
 });

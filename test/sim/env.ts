@@ -1,8 +1,10 @@
 import { brotliCompressSync, brotliDecompressSync } from "node:zlib";
 import { assert } from "../../src/kernel/assert.ts";
 import { utf8 } from "../../src/kernel/bytes.ts";
+import { sizesOf } from "../../src/kernel/memory-sizes.ts";
 import { type Rng, seededRng } from "../../src/kernel/rng.ts";
 import type { Address, Compression, Env, Log } from "../../src/runtime/env/env.ts";
+import { MemoryAccount } from "../../src/runtime/env/memory-account.ts";
 import { makeAead } from "../../src/runtime/env/real/aead.ts";
 import { PACKING_OPTIONS, packing as realPacking } from "../../src/runtime/env/real/compression.ts";
 import { sha256 } from "../../src/runtime/env/real/env.ts";
@@ -129,6 +131,7 @@ export class SimKernel {
       rng: this.#rng.fork(),
       network: new LifeNetwork(life, machine, this.#machines, this.links),
       disk: disk.of(life),
+      account: new MemoryAccount(sizesOf()),
       archives: memoryArchives(
         this.places,
         () => machine.clock.wallMs(),

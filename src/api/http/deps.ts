@@ -26,6 +26,7 @@ export interface HttpDeps {
   readonly replica: ReplicaApi;
   readonly env: Pick<
     Env,
+    | "account"
     | "aead"
     | "clock"
     | "cryptography"

@@ -11,6 +11,7 @@ import type { RaftStore } from "../../storage/raft-store.ts";
 import type { Store } from "../../storage/store.ts";
 import type { Archives } from "./backup-target.ts";
 import type { Cryptography } from "./cryptography.ts";
+import type { MemoryAccount } from "./memory-account.ts";
 
 // Dependency injection of all that is nondeterministic, so that the same node runs on a machine and in a deterministic simulation.
 
@@ -22,6 +23,8 @@ export interface Env {
   readonly rng: Rng;
   readonly network: Network;
   readonly disk: Disk;
+  /** The memory that the node's work in progress holds. */
+  readonly account: MemoryAccount;
   readonly sha256: Sha256;
   readonly aead: Aead;
   readonly cryptography: Cryptography;

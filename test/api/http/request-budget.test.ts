@@ -1,7 +1,8 @@
 import { describe, expect, test, vi } from "vitest";
-import { RequestBudget, RequestMemory } from "../../../src/db/request-budget.ts";
+import { RequestMemory } from "../../../src/db/request-budget.ts";
 import { utf8 } from "../../../src/kernel/bytes.ts";
-import { AMPLE_MEMORY_BYTES, memorySizes } from "../../../src/kernel/memory-sizes.ts";
+import { AMPLE_MEMORY_BYTES, memorySizes, sizesOf } from "../../../src/kernel/memory-sizes.ts";
+import { MemoryAccount } from "../../../src/runtime/env/memory-account.ts";
 import { MIB, manyFields, times, tinyContainers } from "../../e2e/costliest-input/shapes.ts";
 import { type Json, makeNode, type Node, slugOf, testConfig } from "./harness.ts";
 
@@ -36,8 +37,8 @@ describe.each([
 
   test("each request returns all its memory, however it ends", async ({ onTestFinished }) => {
     const node = makeNode(0, { ...options, limits: LIMITS });
-    const spies = [vi.spyOn(RequestMemory.prototype, "forRequest"), vi.spyOn(RequestMemory.prototype, "forLine")];
-    onTestFinished(() => void vi.restoreAllMocks());
+    const claims = vi.spyOn(node.deps.env.account, "claim");
+    onTestFinished(() => claims.mockRestore());
     const line = '{"bucket":"b","key":"k","value":1}\n';
     const chunks = [utf8(line)];
     const broken = new ReadableStream({
@@ -53,9 +54,8 @@ describe.each([
       await node.call("POST", "/v1/import", { headers: LINES, body: broken, duplex: "half" } as RequestInit),
     ];
     expect(responses.map(({ status }) => status)).toEqual([200, 200, 400, 200, 409, 200, 400]);
-    const memories = new Set(spies.flatMap(({ mock }) => mock.contexts as RequestMemory[]));
-    expect(memories.size).toBeGreaterThan(0);
-    for (const memory of memories) expect(memory).toMatchObject({ weight: 0, receivedBytes: 0 });
+    expect(claims).toHaveBeenCalledWith("requests");
+    expect(node.deps.env.account.usage().filter(({ bytes }) => bytes !== 0)).toEqual([]);
   });
 });
 
@@ -68,16 +68,13 @@ test("heavy JSON is refused before it is parsed", async ({ onTestFinished }) => 
   expect([response.status, await slugOf(response)]).toEqual([413, "body-too-large"]);
 });
 
-test("while other requests fill the memory, a large request gets 503, a small one is served, and an import waits", async ({
+test("while other work fills the memory, a large request gets 503, a small one is served, and an import waits", async ({
   onTestFinished,
 }) => {
   const node = makeNode(0, { limits: LIMITS, shards: 0 });
-  const opened = vi.spyOn(RequestMemory.prototype, "forRequest");
-  onTestFinished(() => opened.mockRestore());
-  await node.call("GET", "/health/live");
-  const memory = opened.mock.contexts[0] as RequestMemory;
-  const others = new RequestBudget(memory, Number.POSITIVE_INFINITY, () => expect.unreachable());
-  others.charge(memory.weightMax + 8 * MIB);
+  const { account } = node.deps.env;
+  const others = account.claim("uploads");
+  others.resize(account.bytesMax);
 
   const refused = await post(node, "/v1/batch", batchOf(1, 2_000));
   expect([refused.status, refused.headers.get("retry-after"), await slugOf(refused)]).toEqual([503, "1", "overloaded"]);
@@ -91,21 +88,26 @@ test("while other requests fill the memory, a large request gets 503, a small on
   onTestFinished(() => pause.mockRestore());
   const line = `{"bucket":"b","key":"k","type":"set","value":[${times(2_000, String)}]}`;
   const summary: Json = await (await post(node, "/v1/import", line, LINES)).json();
-  expect([summary.written, others.weight]).toEqual([1, 0]);
+  expect([summary.written, others.bytes]).toEqual([1, 0]);
 });
 
-test("the bodies that a node holds have a limit in total", () => {
-  const memory = new RequestMemory(testConfig(), memorySizes(AMPLE_MEMORY_BYTES, 256 * MIB));
+test("the bodies that a node holds count in its account", () => {
+  const sizes = memorySizes(AMPLE_MEMORY_BYTES, 256 * MIB);
+  const memory = new RequestMemory(testConfig(), sizes, new MemoryAccount(sizes));
   const [first, second] = [memory.forRequest(), memory.forRequest()];
-  first.receive(256 * MIB);
-  expect(() => second.receive(1)).toThrow("retry shortly");
+  first.receive(sizes.accountBytes);
+  expect(() => second.receive(2 * MIB)).toThrow("retry shortly");
   first.release();
-  second.receive(1);
+  second.receive(2 * MIB);
 });
 
 test("a larger limits.body_bytes or a larger heap allows heavier requests and lines", () => {
   const memoryOf = (bodyBytes: number, heapBytes: number): RequestMemory =>
-    new RequestMemory(testConfig(0, { bodyBytes }), memorySizes(AMPLE_MEMORY_BYTES, heapBytes));
+    new RequestMemory(
+      testConfig(0, { bodyBytes }),
+      memorySizes(AMPLE_MEMORY_BYTES, heapBytes),
+      new MemoryAccount(sizesOf()),
+    );
   const allowed = (memory: RequestMemory): boolean[] =>
     [memory.forRequest(), memory.forLine()].map((budget) => budget.allows(256 * MIB));
   expect(allowed(memoryOf(16 * MIB, 352 * MIB))).toEqual([false, false]);

@@ -1,7 +1,9 @@
 import { createHash } from "node:crypto";
 import type { HttpDeps } from "../../../src/api/http/deps.ts";
+import { sizesOf } from "../../../src/kernel/memory-sizes.ts";
 import { seededRng } from "../../../src/kernel/rng.ts";
 import type { Log, Timer } from "../../../src/runtime/env/env.ts";
+import { MemoryAccount } from "../../../src/runtime/env/memory-account.ts";
 import { makeAead } from "../../../src/runtime/env/real/aead.ts";
 import { cryptography } from "../../../src/runtime/env/real/cryptography.ts";
 
@@ -59,6 +61,7 @@ export function makeTestEnv(seed = 1): TestEnv {
     env: {
       aead: makeAead(() => new Uint8Array(12)),
       cryptography,
+      account: new MemoryAccount(sizesOf()),
       clock: { wallMs: () => test.nowMs, monotonicMs: () => test.nowMs - 1_600_000_000_000 },
       timers: { after, soon: (call) => void after(0, call) },
       rng: seededRng(seed),

@@ -7,6 +7,7 @@ import type { Rng } from "../../../kernel/rng.ts";
 import { seededRng } from "../../../kernel/rng.ts";
 import { textOf } from "../../../kernel/text-encoding.ts";
 import type { CertificateFiles, Clock, Disk, Env, Log, StreamUse, Timer, Timers } from "../env.ts";
+import { MemoryAccount } from "../memory-account.ts";
 import { makeAead } from "./aead.ts";
 import { realArchives } from "./backup-targets/targets.ts";
 import { blobFiles } from "./blob-files.ts";
@@ -68,6 +69,7 @@ export function makeRealEnv(parts: RealParts): Env {
       httpGet: getReal,
     },
     disk: realDisk(memory.sizes),
+    account: new MemoryAccount(memory.sizes),
     archives: realArchives,
     sha256,
     cryptography,
