@@ -1,6 +1,13 @@
 import type { Cell, Dot, Entry, Layout } from "../../crdt/index.ts";
 import type { ActorId, NodeId, Region } from "../kernel/ids.ts";
-import type { JournalRecord, OpeningCount, OpeningPlace, OpeningRange, RowKey } from "../storage/store.ts";
+import type {
+  JournalFilter,
+  JournalRecord,
+  OpeningCount,
+  OpeningPlace,
+  OpeningRange,
+  RowKey,
+} from "../storage/store.ts";
 import type { Reclaimed } from "./escrow/stock-reclaim.ts";
 import type { StockWatch } from "./escrow/stock-watch.ts";
 import type { ExpiredKeys } from "./expiry/expired-keys.ts";
@@ -141,8 +148,8 @@ export interface ReplicaApi {
   hashOf(key: RowKey): Uint8Array;
   /** The row whose key has this hash (the id of a conflict begins with it). */
   findByHash(keyHash: Uint8Array): Promise<(RowKey & ReadResult) | undefined>;
-  /** Leaves out the records of dropped buckets. */
-  journal(filter: { key?: RowKey; beforeSeq?: number; limit: number }): Promise<JournalRecord[]>;
+  /** Yields the newest records first, and leaves out those of dropped buckets. One record may have several MiB. */
+  journal(filter: JournalFilter): AsyncIterable<JournalRecord>;
   /** The values of a record that a delete has removed beside an edit. Empty if no reachable owner has them. */
   readonly deletedValues: { find(key: RowKey, deleteId: string): Promise<readonly Cell[]> };
   /** Whoever shows old values from `writes`, `deletion` or `documents.all` must leave out those that this hides. */

@@ -4,7 +4,7 @@ import type { ActorId, NodeId, Region } from "../kernel/ids.ts";
 import { nextTurn } from "../runtime/async/sleep.ts";
 import { pollUntil } from "../runtime/async/timeout.ts";
 import type { PeerListener } from "../runtime/transport/listener.ts";
-import type { JournalRecord, OpeningCount, OpeningRange, RowKey, StoreState } from "../storage/store.ts";
+import type { JournalFilter, JournalRecord, OpeningCount, OpeningRange, RowKey, StoreState } from "../storage/store.ts";
 import type {
   ClientWrite,
   Deletion,
@@ -339,7 +339,7 @@ export class Replica implements ReplicaApi {
     return this.#parts.reader.findByHash(keyHash);
   }
 
-  journal(filter: { key?: RowKey; beforeSeq?: number; limit: number }): Promise<JournalRecord[]> {
+  journal(filter: JournalFilter): AsyncIterable<JournalRecord> {
     const { store, env } = this.#options;
     return readIntactJournal(store, env.log, filter, (record) => this.historyFloors.hidesJournalRecord(record));
   }

@@ -74,8 +74,11 @@ export class NaiveStore {
     const ofBucket = this.rows.filter((row) => row.bucket === bucket);
     const ofActor = this.log.filter((r) => r.partition === partition && r.actor === actor && r.last >= seq);
     const journal = [...this.journal].reverse();
+    const sought = everyKey.map((key) => this.rows.find((row) => sameKey(row, key)));
+    const tooMuch = firstBeyond(sought, maxBytes);
     return {
-      rows: everyKey.map((key) => this.rows.find((row) => sameKey(row, key))),
+      rows: sought,
+      firstRows: sought.slice(0, tooMuch < 0 ? undefined : tooMuch),
       keys: within(
         ofBucket.filter((row) => isPast(row) && row.key.startsWith(prefix)),
         limit,
@@ -106,8 +109,16 @@ export class NaiveStore {
         oldestAtMs: this.log[0]?.atMs ?? null,
       },
       deletions: everyKey.map((key) => this.deletions.find((deletion) => sameKey(deletion, key))?.body ?? undefined),
-      journal: journal.filter((record) => record.seq < seq).slice(0, limit),
-      journalOfKey: journal.filter((record) => sameKey(record, { bucket, key: after ?? "a" })).slice(0, limit),
+      journal: within(
+        journal.filter((record) => record.seq < seq),
+        limit,
+        maxBytes,
+      ),
+      journalOfKey: within(
+        journal.filter((record) => sameKey(record, { bucket, key: after ?? "a" })),
+        limit,
+        maxBytes,
+      ),
       state: this.#state(),
     };
   }
@@ -158,6 +169,13 @@ function within<T extends { readonly body: Uint8Array; readonly key?: string }>(
     return i === limit || (i > 0 && bytes > maxBytes);
   });
   return end < 0 ? items : items.slice(0, end);
+}
+
+/** The index of the first body, other than the very first, with which the bodies exceed `maxBytes`; -1 if there is none. */
+function firstBeyond(items: readonly ({ readonly body: Uint8Array } | undefined)[], maxBytes: number): number {
+  const bytesUpTo = (end: number): number =>
+    items.slice(0, end).reduce((sum, item) => sum + (item?.body.length ?? 0), 0);
+  return items.findIndex((item, i) => item?.body.length && bytesUpTo(i) > 0 && bytesUpTo(i + 1) > maxBytes);
 }
 
 /** Sorts the result of `load`, which guarantees no order. */

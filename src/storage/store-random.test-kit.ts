@@ -154,7 +154,8 @@ async function runReads(store: Store, query: Query) {
   const afterKey = after === undefined ? undefined : { bucket, key: after };
   const range = { bucket, prefix, limit, maxBytes, ...(after === undefined ? {} : { after }) };
   return {
-    rows: await store.readRows(everyKey),
+    rows: await store.readRows(everyKey, Number.POSITIVE_INFINITY),
+    firstRows: await store.readRows(everyKey, maxBytes),
     keys: await store.scanKeys(range),
     slots: await rowsInSlots(store, ...slots),
     inSnapshot,
@@ -166,8 +167,8 @@ async function runReads(store: Store, query: Query) {
     logOf: await store.readLogOf(partition, actor, seq, limit, maxBytes),
     logSize: await store.logSize(),
     deletions: await Promise.all(everyKey.map((key) => store.readDeletion(key))),
-    journal: await store.readJournal({ limit, beforeSeq: seq }),
-    journalOfKey: await store.readJournal({ limit, key: { bucket, key: after ?? "a" } }),
+    journal: await store.readJournal({ limit, beforeSeq: seq }, maxBytes),
+    journalOfKey: await store.readJournal({ limit, key: { bucket, key: after ?? "a" } }, maxBytes),
     state: sortedState(await store.load()),
   };
 }

@@ -62,9 +62,9 @@ function changeClaims(subject: StoreSubject): void {
     withStore(subject, async (store) => {
       const row = rowOf("b", "k", "one", { slot: 0xffff_ffff, conflict: true });
       await store.commit(commitOf({ rows: [row] }));
-      expect(await store.readRows([row])).toEqual([row]);
+      expect(await store.readRows([row], Infinity)).toEqual([row]);
       await store.commit(commitOf({ rows: [rowOf("b", "k", "two", { slot: 0xffff_ffff })] }));
-      expect(await store.readRows([row])).toEqual([rowOf("b", "k", "two", { slot: 0xffff_ffff })]);
+      expect(await store.readRows([row], Infinity)).toEqual([rowOf("b", "k", "two", { slot: 0xffff_ffff })]);
     }));
 
   it("come in the order of the keys asked for, and undefined where there is none", () =>
@@ -72,15 +72,17 @@ function changeClaims(subject: StoreSubject): void {
       const [a, b] = [rowOf("b", "a", "1"), rowOf("c", "a", "2")];
       await store.commit(commitOf({ rows: [a, b] }));
       const absent = { bucket: "b", key: "A" };
-      expect(await store.readRows([absent, b, a, absent, b])).toEqual([undefined, b, a, undefined, b]);
-      expect(await store.readRows([])).toEqual([]);
+      expect(await store.readRows([absent, b, a, absent, b], Infinity)).toEqual([undefined, b, a, undefined, b]);
+      expect(await store.readRows([], Infinity)).toEqual([]);
     }));
 
   it("asked for at once are each answered with their own", () =>
     withStore(subject, async (store) => {
       const rows = Array.from({ length: 500 }, (_, i) => rowOf("b", `k${i}`, `v${i}`));
       await store.commit(commitOf({ rows }));
-      const results = await Promise.all(rows.map((row, i) => store.readRows(i % 7 === 0 ? [row, row] : [row])));
+      const results = await Promise.all(
+        rows.map((row, i) => store.readRows(i % 7 === 0 ? [row, row] : [row], Infinity)),
+      );
       expect(results).toEqual(rows.map((row, i) => (i % 7 === 0 ? [row, row] : [row])));
     }));
 
@@ -88,7 +90,7 @@ function changeClaims(subject: StoreSubject): void {
     withStore(subject, async (store) => {
       await store.commit(commitOf({ rows: [rowOf("b", "a", "1", { conflict: true }), rowOf("b", "b", "2")] }));
       await store.commit(commitOf({ rows: [rowOf("b", "a", null), rowOf("b", "never", null)] }));
-      expect(await store.readRows([{ bucket: "b", key: "a" }])).toEqual([undefined]);
+      expect(await store.readRows([{ bucket: "b", key: "a" }], Infinity)).toEqual([undefined]);
       expect(await keysIn(store, "b")).toEqual(["b"]);
       expect(await rowsInSlots(store, 0, 2 ** 32)).toEqual([rowOf("b", "b", "2")]);
       expect(await store.countConflicts()).toBe(0);
@@ -115,8 +117,8 @@ function changeClaims(subject: StoreSubject): void {
       const big = Buffer.alloc(1 << 20, "a MiB of this");
       const bigRows = Array.from({ length: 20 }, (_, i) => rowOf("c", `${i}`, big));
       await store.commit(commitOf({ rows: [...bigRows, rowOf("b", "empty", "")] }));
-      expect(await store.readRows([{ bucket: "b", key: "empty" }])).toEqual([rowOf("b", "empty", "")]);
-      for (const row of await store.readRows(bigRows)) expect(row?.body && big.equals(row.body)).toBe(true);
+      expect(await store.readRows([{ bucket: "b", key: "empty" }], Infinity)).toEqual([rowOf("b", "empty", "")]);
+      for (const row of await store.readRows(bigRows, Infinity)) expect(row?.body && big.equals(row.body)).toBe(true);
       const range = { bucket: "c", prefix: "", limit: 100, maxBytes: (4 << 20) + 10 };
       expect(await store.scanKeys(range)).toHaveLength(4);
     }));
@@ -126,7 +128,7 @@ function changeClaims(subject: StoreSubject): void {
       const body = bytesOf("before");
       await store.commit(commitOf({ rows: [rowOf("b", "k", body)] }));
       body.fill(0);
-      expect(await store.readRows([{ bucket: "b", key: "k" }])).toEqual([rowOf("b", "k", "before")]);
+      expect(await store.readRows([{ bucket: "b", key: "k" }], Infinity)).toEqual([rowOf("b", "k", "before")]);
     }));
 
   it("of a 10,000-row commit are all there", () =>
@@ -135,7 +137,7 @@ function changeClaims(subject: StoreSubject): void {
       await store.commit(commitOf({ rows }));
       await store.commit(commitOf({ rows: rows.slice(5000).map(({ key }) => rowOf("b", key, null)) }));
       expect(await store.buckets()).toEqual([{ bucket: "b", rows: 5000 }]);
-      expect(await store.readRows(rows)).toEqual(rows.map((row, i) => (i < 5000 ? row : undefined)));
+      expect(await store.readRows(rows, Infinity)).toEqual(rows.map((row, i) => (i < 5000 ? row : undefined)));
     }));
 
   it("with a key that is not Unicode are refused, and nothing changes", () =>
@@ -153,7 +155,7 @@ function orderClaims(subject: StoreSubject): void {
       const rows = [...ODD_KEYS].reverse().map((key) => rowOf("b", key, `of ${key}`));
       await store.commit(commitOf({ rows: [...rows, rowOf("a", "other", ""), rowOf("b.c", "other", "")] }));
       expect(await keysIn(store, "b")).toEqual(ODD_KEYS);
-      expect(await store.readRows(rows)).toEqual(rows);
+      expect(await store.readRows(rows, Infinity)).toEqual(rows);
     }));
 
   it("are found by any prefix and after any key, its own or not", () =>
@@ -222,6 +224,25 @@ function boundClaims(subject: StoreSubject): void {
       });
       expect(await Promise.all(counts)).toEqual([1, 1, 1, 2, 2, 3, 4]);
     }));
+
+  it("are read by key as far as their bodies fit in maxBytes, but one at least, wherever the store keeps them", () =>
+    withStore(subject, async (store) => {
+      const large = (key: string) => rowOf("b", key, key.repeat(1_000));
+      const [a, b, c, small] = [large("a"), large("b"), large("c"), rowOf("b", "small", "1")];
+      const keys = [{ bucket: "b", key: "absent" }, a, small, b, { bucket: "b", key: "absent too" }, c];
+      const all = [undefined, a, small, b, undefined, c];
+      const limits = [1, 1_000, 1_001, 2_000, 2_001, 3_000, 3_001];
+      const expectPrefixes = async (): Promise<void> => {
+        const results = await Promise.all(limits.map((maxBytes) => store.readRows(keys, maxBytes)));
+        expect(results).toEqual([2, 2, 3, 3, 5, 5, 6].map((count) => all.slice(0, count)));
+      };
+      await store.commit(commitOf({ rows: [a, small, b, c] }));
+      await expectPrefixes();
+      await store.placeRows();
+      await expectPrefixes();
+      await store.commit(commitOf({ rows: [a] }));
+      await expectPrefixes();
+    }));
 }
 
 function slotClaims(subject: StoreSubject): void {
@@ -251,7 +272,7 @@ function slotClaims(subject: StoreSubject): void {
       await store.commit(commitOf({ rows: [moved, rowOf("b", "l", "2", { slot: 1 })] }));
       expect(await rowsInSlots(store, 0, 5)).toEqual([rowOf("b", "l", "2", { slot: 1 })]);
       expect(await rowsInSlots(store, 5, 10)).toEqual([moved]);
-      expect(await store.readRows([moved])).toEqual([moved]);
+      expect(await store.readRows([moved], Infinity)).toEqual([moved]);
     }));
 }
 
@@ -310,7 +331,7 @@ function damageClaims(subject: StoreSubject): void {
       subject,
       write,
       async (store) => {
-        expect(await store.readRows(rows)).toEqual(damaged);
+        expect(await store.readRows(rows, Infinity)).toEqual(damaged);
         expect(await store.scanKeys({ bucket: "b", prefix: "", ...ALL })).toEqual(damaged);
         expect(await rowsInSlots(store, 0, 3)).toEqual(damaged);
         expect(await store.scanConflicts({ maxBytes: ALL.maxBytes, limit: 9 })).toEqual(damaged);
@@ -347,7 +368,7 @@ function damageClaims(subject: StoreSubject): void {
       subject,
       write,
       async (store) => {
-        expect(await store.readRows(rows)).toEqual([rows[0], undefined, rows[2]]);
+        expect(await store.readRows(rows, Infinity)).toEqual([rows[0], undefined, rows[2]]);
         expect(await rowsInSlots(store, 0, 3)).toEqual([rows[0], rows[2]]);
       },
       (dataDir) => subject.damageRow(dataDir, "b", "b", "remove"),

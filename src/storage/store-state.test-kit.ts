@@ -154,7 +154,7 @@ function loadClaims(subject: StoreSubject): void {
       subject,
       (store) => store.commit(commitOf(parts)),
       async (store) => {
-        expect(await store.readRows(parts.rows)).toEqual(parts.rows);
+        expect(await store.readRows(parts.rows, Infinity)).toEqual(parts.rows);
         expect(await store.readLog(0, 9, 999)).toEqual(parts.log);
         expect(await loaded(store)).toEqual({ ...EMPTY_STATE, vectors: parts.vectors, sums: parts.sums, lastPos: 1 });
       },
@@ -237,15 +237,18 @@ function journalClaims(subject: StoreSubject): void {
     withStore(subject, async (store) => {
       await store.commit(commitOf({ journal: records.slice(0, 2) }));
       await store.commit(commitOf({ journal: records.slice(2) }));
-      expect(await store.readJournal({ limit: 10 })).toEqual(newestFirst);
-      expect(await store.readJournal({ limit: 2 })).toEqual(newestFirst.slice(0, 2));
-      expect(await store.readJournal({ limit: 10, beforeSeq: 5 })).toEqual(newestFirst.slice(3));
+      expect(await store.readJournal({ limit: 10 }, Infinity)).toEqual(newestFirst);
+      expect(await store.readJournal({ limit: 2 }, Infinity)).toEqual(newestFirst.slice(0, 2));
+      expect(await store.readJournal({ limit: 10, beforeSeq: 5 }, Infinity)).toEqual(newestFirst.slice(3));
+      const bytes = "even".length + "record 1".length;
+      expect(await store.readJournal({ limit: 10 }, 3 * bytes - 1)).toEqual(newestFirst.slice(0, 2));
+      expect(await store.readJournal({ limit: 10 }, 1)).toEqual(newestFirst.slice(0, 1));
       const odd = newestFirst.filter(({ seq }) => seq % 2 === 1);
-      expect(await store.readJournal({ key: { bucket: "b", key: "odd\0" }, limit: 10 })).toEqual(odd);
-      expect(await store.readJournal({ key: { bucket: "b", key: "odd\0" }, limit: 1, beforeSeq: 7 })).toEqual(
+      expect(await store.readJournal({ key: { bucket: "b", key: "odd\0" }, limit: 10 }, Infinity)).toEqual(odd);
+      expect(await store.readJournal({ key: { bucket: "b", key: "odd\0" }, limit: 1, beforeSeq: 7 }, Infinity)).toEqual(
         odd.slice(1, 2),
       );
-      expect(await store.readJournal({ key: { bucket: "b", key: "odd" }, limit: 10 })).toEqual([]);
+      expect(await store.readJournal({ key: { bucket: "b", key: "odd" }, limit: 10 }, Infinity)).toEqual([]);
       for (const after of [0, 5, 7]) {
         const rest = records.filter(({ seq }) => seq > after);
         expect(await store.journalSize(after)).toEqual({
@@ -262,7 +265,7 @@ function journalClaims(subject: StoreSubject): void {
       async (store) => {
         await store.commit(commitOf({ journal: records }));
         await store.commit(commitOf({ forgetBeforeMs: { deletions: 0, journal: 60 } }));
-        expect(await store.readJournal({ limit: 10 })).toEqual(newestFirst.slice(0, 2));
+        expect(await store.readJournal({ limit: 10 }, Infinity)).toEqual(newestFirst.slice(0, 2));
         await store.commit(commitOf({ forgetBeforeMs: { deletions: 0, journal: 1000 } }));
       },
       async (store) => {
@@ -308,11 +311,11 @@ function lifecycleClaims(subject: StoreSubject): void {
     const store = await subject.open(dataDir);
     const commit = store.commit(commitOf({ rows: [rowOf("b", "k", "v")] }));
     await Promise.all([commit, store.close(), store.close()]);
-    await expect(store.readRows([{ bucket: "b", key: "k" }])).rejects.toThrow("closed");
+    await expect(store.readRows([{ bucket: "b", key: "k" }], Infinity)).rejects.toThrow("closed");
     await expect(store.commit(commitOf({}))).rejects.toThrow("closed");
     await expect(store.openSnapshot([{ from: 0, to: 1 }])).rejects.toThrow("closed");
     const again = await subject.open(dataDir);
-    expect(await again.readRows([{ bucket: "b", key: "k" }])).toEqual([rowOf("b", "k", "v")]);
+    expect(await again.readRows([{ bucket: "b", key: "k" }], Infinity)).toEqual([rowOf("b", "k", "v")]);
     await again.close();
   });
 

@@ -5,7 +5,7 @@ import type { ActorId, NodeId } from "../kernel/ids.ts";
 export { DamagedError, damagedLog, damagedSnapshot, StoreFailedError } from "./store-errors.ts";
 
 /** What a node keeps on disk: tables of opaque bodies (crdt/ says what is in them). One writer commits, one transaction at a time. Reads
- *  see the last commit. Each implementation must pass `store.test-kit.ts`. */
+ *  see the last commit, and each read of many bodies has a limit in bytes (I12). Each implementation must pass `store.test-kit.ts`. */
 export interface Store {
   /** Reads the state that a node needs in memory at startup. Called once, before the first commit. Scans no rows, and only the log
    *  records that are flagged `awaits`. */
@@ -16,8 +16,9 @@ export interface Store {
    *  unknown, and the process must stop (I13). */
   commit(commit: Commit): Promise<void>;
 
-  /** Returns the rows at these keys, in the order of the keys. */
-  readRows(keys: readonly SoughtKey[]): Promise<(RowRead | undefined)[]>;
+  /** Returns the rows at the first of these keys, in the order of the keys: as many as have bodies of `maxBytes` together, but at least
+   *  one row if there is any. So the result may be shorter than `keys`. */
+  readRows(keys: readonly SoughtKey[], maxBytes: number): Promise<(RowRead | undefined)[]>;
   /** Returns rows of a bucket after the key `after`, sorted by the UTF-8 bytes of their keys. Returns as many as `limit` and `maxBytes`
    *  allow, but at least one if there is any. */
   scanKeys(range: KeyRange): Promise<RowRead[]>;
@@ -46,8 +47,8 @@ export interface Store {
   logSize(): Promise<{ records: number; bytes: number; oldestAtMs: number | null }>;
 
   readDeletion(key: RowKey): Promise<Uint8Array | undefined>;
-  /** Returns journal records, the newest first: those of one key or of all keys, with seq < beforeSeq. */
-  readJournal(filter: { key?: RowKey; beforeSeq?: number; limit: number }): Promise<JournalRead[]>;
+  /** Returns journal records, the newest first. The limits work as in `scanKeys`. */
+  readJournal(filter: JournalFilter, maxBytes: number): Promise<JournalRead[]>;
   /** Sums up the journal's records with seq > afterSeq. If there are none, `lastSeq` is 0 and `oldestAtMs` is null. */
   journalSize(afterSeq: number): Promise<{ bytes: number; lastSeq: number; oldestAtMs: number | null }>;
 
@@ -251,6 +252,13 @@ export interface JournalRecord extends RowKey {
   readonly seq: number;
   readonly atMs: number;
   readonly body: Uint8Array;
+}
+
+/** The records of one key or of all keys, with seq < beforeSeq. */
+export interface JournalFilter {
+  readonly key?: RowKey;
+  readonly beforeSeq?: number;
+  readonly limit: number;
 }
 
 /** A record of the journal as it was read. Its body is null if it is damaged. */

@@ -7,8 +7,8 @@ const target = inFile("src/replica/snapshot/target.ts");
 
 export const ofTheSnapshots: readonly Mutant[] = [
   inFile("src/replica/snapshot/install.ts")("snapshot-target-not-stored", by(/still refuses after a restart/), [
-    "this.#adopt(p, plan, chosen, settings)",
-    "this.#adopt(p, plan, chosen, settings.slice(1))",
+    "this.#step(p, plan, chosen, unsentRead, settings)",
+    "this.#step(p, plan, chosen, unsentRead, settings.slice(1))",
   ]),
   inFile("src/replica/repair/merkle-repair.ts")(
     "damaged-index-row-blocks-snapshots",

@@ -1,9 +1,11 @@
 import { describe, expect, it } from "vitest";
 import { present } from "../../src/kernel/assert.ts";
 import { utf8 } from "../../src/kernel/bytes.ts";
+import { sizesOf } from "../../src/kernel/memory-sizes.ts";
 import type { ClientWrite } from "../../src/replica/api.ts";
 import type { Replica } from "../../src/replica/replica.ts";
 import { SnapshotReader } from "../../src/replica/sync/snapshot-reader.ts";
+import { MemoryAccount } from "../../src/runtime/env/memory-account.ts";
 import type { Link } from "../../src/runtime/transport/link.ts";
 import { damageRow } from "../../src/storage/memory/store.ts";
 import { configOf, MIB, put, ReplicaCluster, write } from "./cluster.ts";
@@ -159,7 +161,8 @@ it("a copy that can't be read is closed: the peer serves only so many at a time"
     asked.push(op);
     return answers.get(op);
   };
-  const options = { env: { clock: { wallMs: () => 0, monotonicMs: () => 0 } }, sizes: { answerBytes: 1_000 } };
+  const env = { clock: { wallMs: () => 0, monotonicMs: () => 0 }, account: new MemoryAccount(sizesOf()) };
+  const options = { env, sizes: { answerBytes: 1_000 } };
   const copy = await SnapshotReader.open({ request } as unknown as Link, options, { partition: 0, leaves: [0] });
   await expect(copy.all()).rejects.toThrow("truncated");
   expect(asked).toEqual(["copy-open", "copy-read", "copy-close"]);

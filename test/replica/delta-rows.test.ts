@@ -142,7 +142,10 @@ describe("rows that are late", () => {
 
     async check(): Promise<void> {
       const scanned = await this.#store.scanKeys({ bucket: "b", prefix: "", ...ALL });
-      const byKey = await this.#store.readRows(KEYS.map((key) => ({ bucket: "b", key })));
+      const byKey = await this.#store.readRows(
+        KEYS.map((key) => ({ bucket: "b", key })),
+        Infinity,
+      );
       const bySlot = await rowsInSlots(this.#store, 0, 2 ** 32);
       for (const reads of [scanned, byKey, bySlot])
         expect(new Map(reads.flatMap((read) => (read ? [textOf(read)] : [])))).toEqual(this.#expected());
@@ -180,7 +183,7 @@ describe("rows that are late", () => {
     let isDone = false;
     const read = async (): Promise<void> => {
       while (!isDone) {
-        const [one, other] = await store.readRows([large, small]);
+        const [one, other] = await store.readRows([large, small], Infinity);
         expect(decodeRow(one?.body as Uint8Array).cells.size).toBe(other?.body?.[0]);
         await pause();
       }
@@ -217,11 +220,11 @@ describe("rows that are late", () => {
     expect(visits).toBe(0);
 
     const readRows = inner.readRows.bind(inner);
-    const reads = vi.spyOn(inner, "readRows").mockImplementationOnce(async (keys) => {
+    const reads = vi.spyOn(inner, "readRows").mockImplementationOnce(async (keys, maxBytes) => {
       await store.commit(commitOf({ rows: [new LargeRow(busy, next, changed(next, [61], []))] }));
-      return readRows(keys);
+      return readRows(keys, maxBytes);
     });
-    expect((await store.readRows([idle]))[0]?.body).toEqual(encodeRow(next));
+    expect((await store.readRows([idle], Infinity))[0]?.body).toEqual(encodeRow(next));
     expect(reads).toHaveBeenCalledTimes(1);
   });
 
@@ -233,7 +236,7 @@ describe("rows that are late", () => {
     vi.spyOn(inner, "commit").mockRejectedValueOnce(new DiskFullError());
     const commit = commitOf({ rows: [new LargeRow(place, row, changed(row, [60], []))] });
     await expect(store.commit(commit)).rejects.toThrow(DiskFullError);
-    expect((await store.readRows([place]))[0]?.body).toEqual(encodeRow(row));
+    expect((await store.readRows([place], Infinity))[0]?.body).toEqual(encodeRow(row));
   });
 
   it("of which one part is damaged are damaged, until they are written anew", async () => {
@@ -249,9 +252,9 @@ describe("rows that are late", () => {
       const after = new DeltaRowStore(inner);
       await after.load();
       await after.commit(commitOf({ sums: [{ partition: 0, pos: 0, body: new Uint8Array(1) }] }));
-      expect(await after.readRows([place])).toEqual([place]);
+      expect(await after.readRows([place], Infinity)).toEqual([place]);
       await after.commit(commitOf({ rows: [new LargeRow(place, row, next)] }));
-      expect((await after.readRows([place]))[0]?.body).toEqual(encodeRow(next));
+      expect((await after.readRows([place], Infinity))[0]?.body).toEqual(encodeRow(next));
       expect(inner.image().rows.size).toBe(1);
     }
   });
@@ -272,7 +275,7 @@ describe("rows that are late", () => {
     const store = new DeltaRowStore(inner);
     await store.load();
     const bodies = async (of: Pick<DeltaRowStore, "readRows">) =>
-      (await of.readRows([hit, other])).map((one) => one?.body);
+      (await of.readRows([hit, other], Infinity)).map((one) => one?.body);
     expect(await bodies(store)).toEqual([null, encodeRow(row)]);
 
     await store.commit(commitOf({ rows: [new LargeRow(other, row, next)] }));
@@ -292,7 +295,9 @@ describe("rows that are late", () => {
     await store.commit(commitOf({ rows: places }));
     await store.commit(commitOf({ rows: places.map((place) => new LargeRow(place, row, next)) }));
     expect(await inner.buckets()).toContainEqual({ bucket: "$changes", rows: 1_024 });
-    expect((await inner.readRows(places.slice(0, 2))).map((read) => read?.body)).toEqual([next, row].map(encodeRow));
+    expect((await inner.readRows(places.slice(0, 2), Infinity)).map((read) => read?.body)).toEqual(
+      [next, row].map(encodeRow),
+    );
   });
 
   it("are few if their values are large", async () => {
@@ -309,7 +314,9 @@ describe("rows that are late", () => {
     }
     // Two versions of 4 MiB and a little for each row, in 128 MiB.
     expect(await inner.buckets()).toContainEqual({ bucket: "$changes", rows: 15 });
-    expect((await store.readRows([{ bucket: "b", key: "k1" }]))[0]?.body?.length).toBe(encodeRow(next).length);
+    expect((await store.readRows([{ bucket: "b", key: "k1" }], Infinity))[0]?.body?.length).toBe(
+      encodeRow(next).length,
+    );
   });
 });
 

@@ -99,7 +99,7 @@ describe("a bucket with a key", () => {
       await cluster.at("us").write(put("torn", "settled", { settles: true })); // what lost is in the journal
       await cluster.converged();
       expect(valuesOf((await cluster.at("us").read(KEY)).row).registers).toEqual([secret]);
-      expect(await cluster.at("us").journal({ limit: 9 })).toHaveLength(2);
+      expect(await Array.fromAsync(cluster.at("us").journal({ limit: 9 }))).toHaveLength(2);
       expect(cluster.holds(secret)).toBe(false);
 
       cluster.members.get("eu")?.node.crash();

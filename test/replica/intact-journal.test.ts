@@ -12,7 +12,7 @@ it("skips and logs damaged records, and fills the page with older ones", async (
     all.filter(({ seq }) => seq < beforeSeq).slice(0, limit);
   const warn = vi.fn();
   const seqsOf = async (filter: Parameters<Store["readJournal"]>[0]): Promise<number[]> =>
-    (await readIntactJournal({ readJournal }, { warn } as unknown as Env["log"], filter)).map(({ seq }) => seq);
+    Array.fromAsync(readIntactJournal({ readJournal }, { warn } as unknown as Env["log"], filter), ({ seq }) => seq);
   expect(await seqsOf({ limit: 2 })).toEqual([4, 2]);
   expect(warn.mock.calls).toEqual(damaged.map((seq) => ["journal.damaged", { seq, bucket: "b" }]));
   expect(await seqsOf({ limit: 2, beforeSeq: 2 })).toEqual([1]);

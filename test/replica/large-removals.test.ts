@@ -57,9 +57,9 @@ describe("a removal of very many dots", () => {
         entries.slice(0, 2).map((entry) => lastSeq(entry) + 1),
       );
     });
-    await withPipeline(async (pipeline) => {
+    await withPipeline(async (pipeline, _, { env }) => {
       let parts = 0;
-      for (const entries of decodeInParts(bodies)) {
+      for (const entries of decodeInParts(bodies, env.account)) {
         expect((await pipeline.receive(entries)).gaps).toEqual([]);
         parts += 1;
       }

@@ -76,7 +76,8 @@ it("keeps the journal for 7 days, and less when it is above its bound: the oldes
     const of = (seq: number) => ({ seq, bucket: "b", key: "k", atMs: (seq * DAY) / 10, body: new Uint8Array(bytes) });
     return store.commit(commitOf({ journal: seqs.map(of) }));
   };
-  const kept = async (): Promise<number[]> => (await store.readJournal({ limit: 1_000 })).map(({ seq }) => seq);
+  const kept = async (): Promise<number[]> =>
+    (await store.readJournal({ limit: 1_000 }, Infinity)).map(({ seq }) => seq);
   const upTo = (from: number, to: number): number[] => Array.from({ length: to - from + 1 }, (_, i) => from + i);
   await write(upTo(1, 100), 10);
   clock.nowMs = 10 * DAY;

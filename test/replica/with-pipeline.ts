@@ -36,11 +36,13 @@ export async function withPipeline(
   run: (pipeline: Pipeline, failures: string[], around: Around) => Promise<void>,
   image?: StoreImage,
   heapBytes?: number,
+  prepare?: (env: Env) => void,
 ): Promise<void> {
   const kernel = new SimKernel({ seed: 1 });
   await kernel.run(async () => {
     const { env, disk } = kernel.makeEnv({ name: "eu", region: "eu", host: "10.1.0.1" });
     if (heapBytes) Object.assign(env, { memory: { sizes: memorySizes(AMPLE_MEMORY_BYTES, heapBytes) } });
+    prepare?.(env);
     if (image) disk.restore("/data", image);
     const config = configOf("eu", new Map([["eu", "10.1.0.1"]]));
     const owners = new ReplicaSet(config.node.id, config.cluster.owners);

@@ -9,7 +9,7 @@ function write(value: string): Commit {
 }
 
 async function read(store: Store): Promise<string> {
-  const [row] = await store.readRows([{ bucket: "b", key: "k" }]);
+  const [row] = await store.readRows([{ bucket: "b", key: "k" }], Infinity);
   return String.fromCharCode(...(row?.body ?? []));
 }
 

@@ -284,7 +284,7 @@ class SimStore implements Store {
   }
 
   load: Store["load"] = () => this.#later("load", () => this.#inner.load());
-  readRows: Store["readRows"] = (keys) => this.#later("rows", () => this.#inner.readRows(keys));
+  readRows: Store["readRows"] = (keys, maxBytes) => this.#later("rows", () => this.#inner.readRows(keys, maxBytes));
   scanKeys: Store["scanKeys"] = (range) => this.#later("keys", () => this.#inner.scanKeys(range));
   pageSlots: Store["pageSlots"] = (...range) => this.#later("slots", () => this.#inner.pageSlots(...range));
   placeRows: Store["placeRows"] = () => this.#later("rows", () => this.#inner.placeRows());
@@ -304,7 +304,7 @@ class SimStore implements Store {
   logSize: Store["logSize"] = () => this.#later("log size", () => this.#inner.logSize());
   readDeletion: Store["readDeletion"] = (key) => this.#later("deletion", () => this.#inner.readDeletion(key));
   journalSize: Store["journalSize"] = (seq) => this.#later("journal size", () => this.#inner.journalSize(seq));
-  readJournal: Store["readJournal"] = (filter) => this.#later("journal", () => this.#inner.readJournal(filter));
+  readJournal: Store["readJournal"] = (...page) => this.#later("journal", () => this.#inner.readJournal(...page));
   usage: Store["usage"] = () =>
     this.#later("usage", async () => {
       const usage = await this.#inner.usage();

@@ -71,13 +71,13 @@ describe("crashes", () => {
       a.env.network.connect({ host: "b", port: 71 }, 100).then(ended("connected"), ended("connect failed"));
       a.env.network.connect({ host: "b", port: 9 }, 100).then(ended("connected"), ended("connect failed"));
       store.commit(commitOf({})).then(ended("committed"), ended("commit failed"));
-      store.readRows([]).then(ended("read"), ended("read failed"));
+      store.readRows([], Infinity).then(ended("read"), ended("read failed"));
       void wait(a.env, 5).then(ended("timer"));
       a.env.timers.soon(ended("soon"));
       socket.send(socket.local, utf8("to myself"));
       a.crash();
       a.env.timers.after(1, ended("timer of the dead"));
-      store.readRows([]).then(ended("read of the dead"), ended("read of the dead failed"));
+      store.readRows([], Infinity).then(ended("read of the dead"), ended("read of the dead failed"));
       socket.send({ host: "b", port: 70 }, utf8("from the dead"));
       await kernel.sleep(60_000);
     });

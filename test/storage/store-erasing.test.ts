@@ -57,7 +57,7 @@ async function expectOnlyOthers(rows: readonly StoredRow[]): Promise<void> {
   expect(await sql("")).toEqual([{ integrity_check: "ok" }]);
   await open(60_000);
   const kept = rows.filter((row) => !isSecret(row));
-  const bodies = (await store.readRows(kept)).map((read) => Buffer.from(read?.body ?? []).toString());
+  const bodies = (await store.readRows(kept, Infinity)).map((read) => Buffer.from(read?.body ?? []).toString());
   expect(bodies).toEqual(kept.map(({ body }) => Buffer.from(body).toString()));
 }
 

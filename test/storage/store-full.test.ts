@@ -109,7 +109,7 @@ describe.skipIf(!isRoot)("a SQLite store on a full disk (skipped without root, f
     await expect(store.commit(commitOf({ log: [fresh] }))).rejects.toBeInstanceOf(DiskFullError);
     // Nothing of what was refused shows.
     const missing = rowOf("b", `k${stored + 1}`, "");
-    expect(await store.readRows([missing])).toEqual([undefined]);
+    expect(await store.readRows([missing], Infinity)).toEqual([undefined]);
     expect((await store.readLog(stored, 10, 2 ** 20)).length).toBe(0);
 
     rmSync(join(dir, "ballast"));
@@ -118,8 +118,8 @@ describe.skipIf(!isRoot)("a SQLite store on a full disk (skipped without root, f
     store = await open(dir);
     expect((await store.load()).lastPos).toBe(stored + 1);
     expect((await store.readLogOf(0, actor, 1, 10, 2 ** 20)).map(({ pos }) => pos)).toEqual([stored + 1]);
-    expect(await store.readRows([rowOf("b", "after", "1")])).toEqual([rowOf("b", "after", "1")]);
-    expect((await store.readRows([rowOf("b", "k1", "")]))[0]?.body?.length).toBe(20_000);
+    expect(await store.readRows([rowOf("b", "after", "1")], Infinity)).toEqual([rowOf("b", "after", "1")]);
+    expect((await store.readRows([rowOf("b", "k1", "")], Infinity))[0]?.body?.length).toBe(20_000);
     await store.close();
   });
 
@@ -139,7 +139,7 @@ describe.skipIf(!isRoot)("a SQLite store on a full disk (skipped without root, f
 
     const store = await open(dir);
     const keys = [rowOf("b", "k", ""), rowOf("b", "second", "")];
-    expect(await store.readRows(keys)).toEqual([rowOf("b", "k", "1"), rowOf("b", "second", "2")]);
+    expect(await store.readRows(keys, Infinity)).toEqual([rowOf("b", "k", "1"), rowOf("b", "second", "2")]);
     expect(await store.buckets()).toEqual([{ bucket: "b", rows: 2 }]);
     expect((await store.load()).lastPos).toBe(2);
     expect((await store.usage()).freeBytes).toBe(0);

@@ -67,13 +67,13 @@ async function expectSound(...tables: string[]): Promise<void> {
 describe("a damaged index", () => {
   it.each(["KEY-3", "KEY-4", "KEY-9"])("hides no row from a read, if its entry says %s", async (key) => {
     await openWith("rows_by_key", renamed(key));
-    expect(await store.readRows([SOUGHT])).toMatchObject([{ body: bytesOf("value 1") }]);
+    expect(await store.readRows([SOUGHT], Infinity)).toMatchObject([{ body: bytesOf("value 1") }]);
     await expectSound("rows");
   });
 
   it("passes no sound row off as a damaged one, if its entry leads to another row", async () => {
     await openWith("rows_by_key", (page) => page.writeUInt8(3, page.indexOf("KEY-2") + 5));
-    expect(await store.readRows([SOUGHT])).toMatchObject([{ body: bytesOf("value 1") }]);
+    expect(await store.readRows([SOUGHT], Infinity)).toMatchObject([{ body: bytesOf("value 1") }]);
     await expectSound("rows");
   });
 
@@ -103,7 +103,7 @@ describe("a damaged index", () => {
     await openWith("rows_by_key", renamed("KEY-3"));
     await store.commit(commitOf({ rows: [rowOf("b", "KEY-2", "newer", { slot: 101 })] }));
     await store.checks.indexes();
-    expect(await store.readRows([SOUGHT])).toMatchObject([{ body: bytesOf("newer") }]);
+    expect(await store.readRows([SOUGHT], Infinity)).toMatchObject([{ body: bytesOf("newer") }]);
     await expectSound("rows");
   });
 
@@ -119,7 +119,7 @@ describe("a damaged index", () => {
     await openWith(index, (page) => page.fill(0xff));
     await store.checks.indexes();
     await store.commit(commitOf({ rows: [rowOf("b", "KEY-2", "newer", { slot: 101 })] }));
-    expect(await store.readRows([SOUGHT])).toMatchObject([{ body: bytesOf("newer") }]);
+    expect(await store.readRows([SOUGHT], Infinity)).toMatchObject([{ body: bytesOf("newer") }]);
     await expectSound(table);
   });
 
@@ -144,7 +144,7 @@ describe("a broken page of a table", () => {
   it("doesn't stop the store at a check of the indexes", async () => {
     await openWith("deletions", (page) => page.fill(0xff));
     await store.checks.indexes();
-    expect(await store.readRows([SOUGHT])).toMatchObject([{ body: bytesOf("value 1") }]);
+    expect(await store.readRows([SOUGHT], Infinity)).toMatchObject([{ body: bytesOf("value 1") }]);
   });
 
   it.each(["rows", "journal", "deletions"])(
@@ -163,12 +163,14 @@ describe("a row whose key is damaged", () => {
   it("reads as damaged, and not as absent, after its index was rebuilt", async () => {
     await openWith("rows", renamed("KEY-3"));
     await store.checks.indexes();
-    expect(await store.readRows([SOUGHT])).toMatchObject([{ ...SOUGHT, body: null }]);
+    expect(await store.readRows([SOUGHT], Infinity)).toMatchObject([{ ...SOUGHT, body: null }]);
   });
 
   it("doesn't push out the sound row whose key it has now", async () => {
     await openWith("rows", renamed("KEY-0"));
     await store.checks.indexes();
-    expect(await store.readRows([{ bucket: "b", key: "KEY-0" }])).toMatchObject([{ body: bytesOf("value 0") }]);
+    expect(await store.readRows([{ bucket: "b", key: "KEY-0" }], Infinity)).toMatchObject([
+      { body: bytesOf("value 0") },
+    ]);
   });
 });

@@ -30,7 +30,7 @@ async function open(dataDir: string): Promise<Store> {
 async function absentKeysRead(store: Store): Promise<number> {
   const reads = vi.spyOn(Readers.prototype, "readRows");
   try {
-    expect((await store.readRows(rowsOf("absent", 1_000))).filter(Boolean)).toEqual([]);
+    expect((await store.readRows(rowsOf("absent", 1_000), Infinity)).filter(Boolean)).toEqual([]);
     return reads.mock.calls.reduce((sum, [keys]) => sum + keys.length, 0);
   } finally {
     reads.mockRestore();
@@ -47,7 +47,10 @@ async function untilFiltered(store: Store, meanwhile = async (): Promise<unknown
 
 /** The keys that the store doesn't find. They are asked without their slots, as receipts are. */
 async function missing(store: Store, rows: readonly { bucket: string; key: string }[]): Promise<string[]> {
-  const found = await store.readRows(rows.map(({ bucket, key }) => ({ bucket, key })));
+  const found = await store.readRows(
+    rows.map(({ bucket, key }) => ({ bucket, key })),
+    Infinity,
+  );
   return rows.filter((_, at) => !found[at]?.body).map(({ key }) => key);
 }
 
@@ -101,5 +104,5 @@ it("reports a row whose key is damaged as damaged, and not as absent", async () 
 
   const store = await open(dataDir);
   await untilFiltered(store);
-  expect(await store.readRows([row])).toMatchObject([{ key: "key", body: null }]);
+  expect(await store.readRows([row], Infinity)).toMatchObject([{ key: "key", body: null }]);
 });

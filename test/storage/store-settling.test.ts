@@ -189,7 +189,7 @@ describe("the last commits of a version without a commit log", () => {
     const dataDir = await oldDir();
     for (const _life of ["first", "second"]) {
       const store = await open(dataDir);
-      expect(await store.readRows([rowOf("b", "k", "")])).toEqual([rowOf("b", "k", "v")]);
+      expect(await store.readRows([rowOf("b", "k", "")], Infinity)).toEqual([rowOf("b", "k", "v")]);
       expect(await store.readLog(0, 9, 999)).toEqual([1, 2, 3].map((pos) => recordOf(pos)));
       expect(await store.load()).toMatchObject({ lastPos: 3, vectors: [{ partition: 0, actor: EU, seq: 3 }] });
       expect((await store.logSize()).records).toBe(3);

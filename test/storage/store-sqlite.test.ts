@@ -241,7 +241,7 @@ describe("damage in a SQLite file", () => {
     const dataDir = await filledDir();
     await rawSql(dataDir, "UPDATE rows SET sealed = (SELECT sealed FROM rows WHERE key = x'61') WHERE key = x'62'");
     const store = await open(dataDir);
-    expect((await store.readRows([{ bucket: "b", key: "b" }]))[0]?.body).toBeNull();
+    expect((await store.readRows([{ bucket: "b", key: "b" }], Infinity))[0]?.body).toBeNull();
     await store.close();
   });
 
@@ -296,7 +296,7 @@ describe("damage in a SQLite file", () => {
     await rawSql(dataDir, "UPDATE deletions SET at = 2; UPDATE journal SET at = 2");
     const store = await open(dataDir);
     await expect(store.readDeletion({ bucket: "b", key: "d" })).rejects.toThrow("damaged");
-    expect(await store.readJournal({ limit: 9 })).toMatchObject([{ seq: 1, body: null }]);
+    expect(await store.readJournal({ limit: 9 }, Infinity)).toMatchObject([{ seq: 1, body: null }]);
     await store.close();
   });
 });
@@ -345,7 +345,7 @@ describe("openings in a file that an older version wrote to", () => {
 
 describe("a SQLite file whose structure is broken", () => {
   const reads: [string, string, (store: Store) => Promise<unknown>][] = [
-    ["reads a key", "rows", (store) => store.readRows([{ bucket: "b", key: "a" }])],
+    ["reads a key", "rows", (store) => store.readRows([{ bucket: "b", key: "a" }], Infinity)],
     ["lists a bucket", "rows", (store) => store.scanKeys({ bucket: "b", prefix: "", limit: 1, maxBytes: 1 })],
     ["scans a leaf", "rows", (store) => rowsInSlots(store, 0, 9)],
     ["copies", "rows", (store) => store.openSnapshot([{ from: 0, to: 9 }])],
@@ -383,7 +383,7 @@ describe("a SQLite store", () => {
     await expect(store.placeRows()).rejects.toThrow(/unknown state.*disk trouble/);
     expect((await store.failed).message).toMatch(/unknown state.*disk trouble/);
     await expect(store.commit(commitOf({}))).rejects.toThrow(/unknown state.*disk trouble/);
-    expect(await store.readRows([row])).toEqual([row]);
+    expect(await store.readRows([row], Infinity)).toEqual([row]);
     await store.close();
     await rawSql(dataDir, "DROP TRIGGER full");
     const again = await open(dataDir);

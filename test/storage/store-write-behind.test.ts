@@ -126,7 +126,7 @@ describe("a start after a kill", () => {
     expect(await askFile(left, "SELECT count(*) FROM rows")).toBe(0);
     for (const shard of shards) {
       const store = await open(left, shard);
-      expect(await store.readRows([place, rowOf("b", "gone", ""), rowOf("other", "ü", "")])).toEqual([
+      expect(await store.readRows([place, rowOf("b", "gone", ""), rowOf("other", "ü", "")], Infinity)).toEqual([
         rowOf("b", "k", `of ${shard}`),
         undefined,
         rowOf("other", "ü", ""),
@@ -433,7 +433,7 @@ describe("reads beside memtables", () => {
         const from = rng.below(60) * 2 ** 26;
         await same((store) => rowsInSlots(store, from, from + 2 ** 26));
         const keys = Array.from({ length: 20 }, () => rowOf("b", keyOf(), ""));
-        await same((store) => store.readRows(keys));
+        await same((store) => store.readRows(keys, Infinity));
       }
     },
   );
@@ -474,7 +474,12 @@ describe("reads beside memtables", () => {
     };
     await Promise.all([
       write(),
-      read(() => store.readRows(keys.map((key) => ({ bucket: "b", key })))),
+      read(() =>
+        store.readRows(
+          keys.map((key) => ({ bucket: "b", key })),
+          Infinity,
+        ),
+      ),
       read(() => store.scanKeys({ bucket: "b", prefix: "", limit: 9, maxBytes: 99 })),
     ]);
   });

@@ -42,7 +42,9 @@ export async function explainKey(local: LocalShard, context: Context, key: RowKe
     read.partition,
     dots.slice(0, WRITES_LOOKED_UP).map(({ cell }) => cell.dot),
   );
-  const journal = await local.replica.journal({ key, limit: JOURNAL_RECORDS });
+  const journal = await Array.fromAsync(local.replica.journal({ key, limit: JOURNAL_RECORDS }), (record) =>
+    journalView(local, record),
+  );
   return {
     bucket: key.bucket,
     key: key.key,
@@ -71,7 +73,7 @@ export async function explainKey(local: LocalShard, context: Context, key: RowKe
     // The vector counts the writes to other keys too.
     vector: context.caller.may("read", key.bucket) ? vectorView(vectorFor(local, read)) : undefined,
     deletion: view ? null : await deletionView(local, key, read.partition),
-    journal: journal.map((record) => journalView(local, record)),
+    journal,
   };
 }
 

@@ -166,20 +166,15 @@ class Simulation {
   }
 
   async *#comparePast(): AsyncGenerator<Difference, void> {
-    let beforeSeq: number | undefined;
-    for (let scanned = 0; scanned < JOURNAL_MAX; scanned += PAGE) {
-      const filter = { limit: PAGE, ...(beforeSeq !== undefined && { beforeSeq }) };
-      const records = await this.#local.replica.journal(filter);
-      for (const record of records) {
-        if (this.past.conflicts >= PAST_MAX) break;
-        const difference = this.#compareRecord(record);
-        if (difference) yield { ...difference, at: rfc3339(record.atMs) };
+    let scanned = 0;
+    for await (const record of this.#local.replica.journal({ limit: JOURNAL_MAX + 1 })) {
+      if (this.past.conflicts >= PAST_MAX || ++scanned > JOURNAL_MAX) {
+        this.past.complete = false;
+        return;
       }
-      beforeSeq = records.at(-1)?.seq;
-      if (records.length < PAGE) return;
-      if (this.past.conflicts >= PAST_MAX) break;
+      const difference = this.#compareRecord(record);
+      if (difference) yield { ...difference, at: rfc3339(record.atMs) };
     }
-    this.past.complete = false;
   }
 
   #compareRecord(record: JournalRecord): Difference | null {

@@ -32,7 +32,6 @@ import { takenHasNoUndo, takenView } from "./taken.ts";
 const RECORDS_OF_KEY = 500;
 /** How many journal records of all keys are searched, if the record was deleted since and its key is therefore unknown. */
 const RECORDS_OF_ALL = 10_000;
-const PAGE = 500;
 /** The most lost values that a response includes. */
 const SHOWN_MAX = 100;
 
@@ -47,19 +46,12 @@ async function findSettled(local: LocalShard, named: string): Promise<Settled | 
   const id = bareId(named);
   const row = await local.replica.findByHash(keyHashOfConflict(id));
   const [key, limit] = row ? [{ bucket: row.bucket, key: row.key }, RECORDS_OF_KEY] : [undefined, RECORDS_OF_ALL];
-  let beforeSeq: number | undefined;
-  for (let read = 0; read < limit; read += PAGE) {
-    const filter = { limit: PAGE, ...(key && { key }), ...(beforeSeq !== undefined && { beforeSeq }) };
-    const records = await local.replica.journal(filter);
-    for (const record of records) {
-      // Most records are about other conflicts: searching their text costs less than decoding them.
-      if (!fromUtf8(record.body).includes(id)) continue;
-      const entry = readJournalRecord(record);
-      if (entry.before === id && (entry.event === "taken" || entry.lost.length + entry.dropped > 0))
-        return { key: { bucket: record.bucket, key: record.key }, record, entry };
-    }
-    beforeSeq = records.at(-1)?.seq;
-    if (records.length < PAGE) return null;
+  for await (const record of local.replica.journal({ limit, ...(key && { key }) })) {
+    // Most records are about other conflicts: searching their text costs less than decoding them.
+    if (!fromUtf8(record.body).includes(id)) continue;
+    const entry = readJournalRecord(record);
+    if (entry.before === id && (entry.event === "taken" || entry.lost.length + entry.dropped > 0))
+      return { key: { bucket: record.bucket, key: record.key }, record, entry };
   }
   return null;
 }

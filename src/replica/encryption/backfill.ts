@@ -1,10 +1,12 @@
 import { bucketOfEntry } from "../../../crdt/index.ts";
 import type { Env } from "../../runtime/env/env.ts";
+import { bodyBytes } from "../../storage/byte-limit.ts";
 import type { RowRead, Store } from "../../storage/store.ts";
 import { commitOf, DiskFullError } from "../../storage/store.ts";
 import { pagesOf, scopesOf } from "../gc/bucket-scopes.ts";
 import { isAuxRow } from "../rows/aux-rows.ts";
 import { readIntactJournal } from "../rows/intact-journal.ts";
+import { rowSteps, stepWeight } from "../rows/row-steps.ts";
 import { Unavailable } from "../types/unavailable.ts";
 import { isEncrypted } from "./envelope.ts";
 
@@ -18,7 +20,7 @@ export interface OldValues {
   readonly inner: Store;
   /** The store that encrypts what is written to it. */
   readonly store: Store;
-  readonly log: Env["log"];
+  readonly env: Pick<Env, "log" | "account">;
   readonly alone: <T>(run: () => Promise<T>) => Promise<T>;
   /** Gives other work a turn. */
   readonly pause: () => Promise<void>;
@@ -26,16 +28,18 @@ export interface OldValues {
 
 /** Encrypts the rows of a bucket that were written before it had a key. Returns false if there are none. Rejects with
  *  Unavailable if the disk is full. */
-export async function encryptOldRows({ inner, store, alone, pause }: OldValues, bucket: string): Promise<boolean> {
+export async function encryptOldRows({ inner, store, env, alone, pause }: OldValues, bucket: string): Promise<boolean> {
+  const source = { store: inner, env };
   let hadPlain = false;
   for (const scope of scopesOf(bucket))
-    for await (const rows of pagesOf(inner, scope)) {
+    for await (const rows of pagesOf(source, scope)) {
       if (rows.some(isPlain)) {
         hadPlain = true;
         await alone(async () => {
-          const current = await inner.readRows(rows);
-          const old = current.filter((row) => row !== undefined && isPlain(row)) as RowRead[];
-          if (old.length > 0) await store.commit(commitOf({ rows: old })).catch(asUnavailable);
+          for await (const { reads } of rowSteps(source, "background", rows, (row) => 2 * bodyBytes(row))) {
+            const old = reads.filter((row) => row !== undefined && isPlain(row)) as RowRead[];
+            if (old.length > 0) await store.commit(commitOf({ rows: old })).catch(asUnavailable);
+          }
         });
       }
       await pause();
@@ -53,20 +57,18 @@ function isPlain({ body }: Pick<RowRead, "body">): boolean {
 
 /** The buckets with plaintext values in the log or the journal, where they can't be encrypted. A bucket may be listed
  *  many times. */
-async function* plainInLogs({ inner, log, pause }: OldValues): AsyncGenerator<readonly string[]> {
+async function* plainInLogs({ inner, env, pause }: OldValues): AsyncGenerator<readonly string[]> {
   for (let pos = 0; ; await pause()) {
-    const records = await inner.readLog(pos, LOG_STEP.records, LOG_STEP.bytes);
+    const records = await inner.readLog(pos, LOG_STEP.records, stepWeight(env.account, "background", LOG_STEP.bytes));
     const last = records.at(-1);
     if (!last) break;
     yield records.filter(isPlain).map(({ body }) => bucketOfEntry(body));
     pos = last.pos;
   }
-  for (let beforeSeq = Number.MAX_SAFE_INTEGER; ; await pause()) {
-    const records = await readIntactJournal(inner, log, { beforeSeq, limit: JOURNAL_STEP });
-    const last = records.at(-1);
-    if (!last) return;
-    yield records.filter(isPlain).map(({ bucket }) => bucket);
-    beforeSeq = last.seq;
+  let records = 0;
+  for await (const record of readIntactJournal(inner, env.log, { limit: Number.POSITIVE_INFINITY })) {
+    if (isPlain(record)) yield [record.bucket];
+    if (++records % JOURNAL_STEP === 0) await pause();
   }
 }
 

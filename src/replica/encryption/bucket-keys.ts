@@ -298,10 +298,7 @@ export class BucketKeys {
       if (isOutdated()) throw new Unavailable("stopping", "the key has a later revision");
     };
     try {
-      const progress = await backfill(
-        { ...stores, log: this.#env.log, alone: replica.alone.bind(replica), pause },
-        key,
-      );
+      const progress = await backfill({ ...stores, env: this.#env, alone: replica.alone.bind(replica), pause }, key);
       if (!isOutdated()) await this.#save({ ...key, ...this.#known.get(bucket), ...progress });
     } catch (error) {
       if (this.#isStopped) return;

@@ -77,8 +77,8 @@ export class EncryptedStore implements Store {
     });
   }
 
-  async readRows(keys: readonly RowKey[]): Promise<(RowRead | undefined)[]> {
-    const reads = await this.#inner.readRows(keys);
+  async readRows(keys: readonly RowKey[], maxBytes: number): Promise<(RowRead | undefined)[]> {
+    const reads = await this.#inner.readRows(keys, maxBytes);
     return this.#keyring.isEmpty ? reads : reads.map((read) => read && this.#decryptRow(read));
   }
 
@@ -136,8 +136,8 @@ export class EncryptedStore implements Store {
     return this.#inner.journalSize(afterSeq);
   }
 
-  async readJournal(filter: Parameters<Store["readJournal"]>[0]): Promise<JournalRead[]> {
-    const records = await this.#inner.readJournal(filter);
+  async readJournal(...page: Parameters<Store["readJournal"]>): Promise<JournalRead[]> {
+    const records = await this.#inner.readJournal(...page);
     return records.map((record) =>
       record.body && isEncrypted(record.body)
         ? { ...record, body: open(this.#keyring, kindOfJournal(record), record.body) }

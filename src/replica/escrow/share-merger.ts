@@ -97,7 +97,7 @@ export class ShareMerger {
     let isDone = true;
     for (const part of this.#options.pipeline.stepsOf(requests, STEP)) {
       if (this.#rounds.isStopped) break;
-      const results = await this.#options.pipeline.write(part).catch(ignoreTransient);
+      const results = await this.#options.pipeline.writeInBackground(part).catch(ignoreTransient);
       const refused = part.filter((_, i) => !results || isTransient(results[i]));
       for (const request of refused) this.#enqueue(request);
       isDone &&= refused.length === 0;

@@ -119,7 +119,7 @@ export class StockReclaim {
 
   async #write(requests: readonly ClientWrite[]): Promise<void> {
     for (const step of this.#options.pipeline.stepsOf(requests, STEP)) {
-      const results = await this.#options.pipeline.write(step);
+      const results = await this.#options.pipeline.writeInBackground(step);
       const error = results.find((result) => result instanceof Error);
       if (error) throw error;
     }

@@ -6,6 +6,7 @@ import { bodiesIn, mayHaveBodies } from "../../storage/blobs/manifest.ts";
 import type { RowRead, Store } from "../../storage/store.ts";
 import { recordOfAuxRow } from "../rows/aux-rows.ts";
 import { partsBucket } from "../rows/document-parts.ts";
+import { rowSteps } from "../rows/row-steps.ts";
 import type { BucketRules } from "../types/bucket-rules.ts";
 import type { Published } from "../write/pipeline.ts";
 import { pagesOf } from "./bucket-scopes.ts";
@@ -22,7 +23,7 @@ const EXACT_BYTES_MAX = 16_384;
 
 export interface BucketBytesOptions {
   readonly store: Store;
-  readonly env: Pick<Env, "clock" | "timers">;
+  readonly env: Pick<Env, "clock" | "timers" | "account">;
   readonly rules: BucketRules;
 }
 
@@ -138,13 +139,12 @@ export class BucketBytes {
 
   /** Reads the whole bucket. */
   async count(bucket: string): Promise<number> {
-    const { store } = this.#options;
     let bytes = 0;
-    for await (const rows of pagesOf(store, { bucket, prefix: "", ...STEP })) {
+    for await (const rows of pagesOf(this.#options, { bucket, prefix: "", ...STEP })) {
       for (const { key, body } of rows) if (body) bytes += bytesOfRecord(key, decodeRow(body), body.length);
       await nextTurn(this.#options.env.timers);
     }
-    for await (const parts of pagesOf(store, { bucket: partsBucket, prefix: `${bucket}/`, ...STEP })) {
+    for await (const parts of pagesOf(this.#options, { bucket: partsBucket, prefix: `${bucket}/`, ...STEP })) {
       bytes += await this.#ofLiveDocuments(bucket, parts);
       await nextTurn(this.#options.env.timers);
     }
@@ -158,11 +158,11 @@ export class BucketBytes {
       const { key } = recordOfAuxRow(part).record;
       byKey.set(key, (byKey.get(key) ?? 0) + (part.body?.length ?? 0));
     }
-    const rows = await this.#options.store.readRows([...byKey.keys()].map((key) => ({ bucket, key })));
-    return rows.reduce(
-      (sum, row) => sum + (row?.body && isPresent(decodeRow(row.body)) ? (byKey.get(row.key) ?? 0) : 0),
-      0,
-    );
+    const documents = [...byKey.keys()].map((key) => ({ bucket, key }));
+    let bytes = 0;
+    for await (const { reads } of rowSteps(this.#options, "background", documents))
+      for (const row of reads) if (row?.body && isPresent(decodeRow(row.body))) bytes += byKey.get(row.key) ?? 0;
+    return bytes;
   }
 
   async #recount(bucket: string, tally: Tally): Promise<void> {

@@ -6,6 +6,7 @@ import { joinedCells } from "../../core/conflicts/projection.ts";
 import type { Env } from "../../runtime/env/env.ts";
 import type { OpeningPlace, RowKey, RowRead, Store } from "../../storage/store.ts";
 import { commitOf, DiskFullError } from "../../storage/store.ts";
+import { rowSteps } from "../rows/row-steps.ts";
 import type { ReplicaSet } from "../types/replica-set.ts";
 
 // Data migrations at startup, which build the conflict index where it is missing, and drop its outdated entries.
@@ -22,7 +23,7 @@ export interface RestoreOptions {
 export async function rebuildConflictIndex(options: RestoreOptions): Promise<void> {
   try {
     await indexMarkedRows(options);
-    await dropJoinedNumbers(options.store);
+    await dropJoinedNumbers(options);
   } catch (error) {
     if (!(error instanceof DiskFullError)) throw error;
   }
@@ -55,19 +56,21 @@ const COUNTER_TAG = tagOf("type", "counter");
 /** Earlier releases saw a clash in a Redis number that is stored as two types (core/conflicts/redis-numbers.ts), and
  *  in a bounded counter with plain counts (crdt/escrow/escrow-plain-counts.ts). No write would remove such an entry, because the
  *  row has no conflict before or after the write. This reads only the rows whose conflict has a counter. */
-async function dropJoinedNumbers(store: Store): Promise<void> {
+async function dropJoinedNumbers(options: RestoreOptions): Promise<void> {
+  const { store } = options;
   const range = { order: "key", tags: [COUNTER_TAG], ...PAGE } as const;
   for (let after: OpeningPlace | undefined; ;) {
     const listed = await store.scanOpenings(after ? { ...range, after } : range);
     after = listed.at(-1);
     if (!after) return;
     // The index returns a large row without its latest changes, so each row is read again before it is written.
-    const reads = await store.readRows(listed.filter(isJoinedNumber));
-    const rows = reads
-      .flatMap((read) => (read && isJoinedNumber(read) ? read : []))
-      .map(({ bucket, key, slot, body }) => ({ bucket, key, slot, body, conflict: false }));
-    const openings = rows.map(({ bucket, key }) => ({ bucket, key, opening: null }));
-    if (rows.length > 0) await store.commit(commitOf({ rows, openings }));
+    for await (const { reads } of rowSteps(options, "background", listed.filter(isJoinedNumber))) {
+      const rows = reads
+        .flatMap((read) => (read && isJoinedNumber(read) ? read : []))
+        .map(({ bucket, key, slot, body }) => ({ bucket, key, slot, body, conflict: false }));
+      const openings = rows.map(({ bucket, key }) => ({ bucket, key, opening: null }));
+      if (rows.length > 0) await store.commit(commitOf({ rows, openings }));
+    }
   }
 }
 

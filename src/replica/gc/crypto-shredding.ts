@@ -1,3 +1,4 @@
+import type { Env } from "../../runtime/env/env.ts";
 import type { Store } from "../../storage/store.ts";
 import { commitOf } from "../../storage/store.ts";
 import type { Peers } from "../peers/peers.ts";
@@ -12,6 +13,7 @@ const ERASED = { author: "starling", reason: "the key of its bucket was destroye
 
 export interface ErasingOptions {
   readonly store: Store;
+  readonly env: Pick<Env, "account">;
   readonly pipeline: Pipeline;
   readonly owners: ReplicaSet;
   readonly peers: Pick<Peers, "nearestFirst">;
@@ -20,21 +22,22 @@ export interface ErasingOptions {
 /** Removes what is left of buckets whose keys are destroyed. One node removes the records, by ordinary writes; each
  *  node removes its own auxiliary rows. Rows that arrive later, from nodes that were partitioned, are removed by the
  *  next pass. */
-export async function purgeShredded({ store, pipeline, owners, peers }: ErasingOptions): Promise<void> {
+export async function purgeShredded(options: ErasingOptions): Promise<void> {
+  const { pipeline, owners, peers } = options;
   for (const bucket of owners.destroyed) {
     const [records, ...auxiliary] = scopesOf(bucket);
     for (const scope of auxiliary)
-      for await (const rows of pagesOf(store, scope)) {
+      for await (const rows of pagesOf(options, scope)) {
         const deletions = rows.map((row) => ({ ...row, body: null, conflict: false }));
         if (!(await pipeline.housekeep(commitOf({ rows: deletions })))) return;
       }
     if (owners.notServing !== null || peers.nearestFirst().some(({ isUp, node }) => isUp && node < owners.self))
       continue;
-    for await (const rows of pagesOf(store, records)) {
+    for await (const rows of pagesOf(options, records)) {
       const removals = rows.map(({ key }): ClientWrite => {
         return { bucket, key, ops: [{ path: [], removeAll: true }], seen: "blind", ...ERASED };
       });
-      for (const step of pipeline.stepsOf(removals)) await pipeline.write(step);
+      for (const step of pipeline.stepsOf(removals)) await pipeline.writeInBackground(step);
     }
   }
 }

@@ -10,6 +10,7 @@ import { type ExpiryFilter, OVER } from "../expiry/expiry-filter.ts";
 import type { ExpiryHorizon } from "../expiry/expiry-horizon.ts";
 import { dueBucket, dueMs, dueRow } from "../expiry/expiry-index.ts";
 import { recordOfAuxRow } from "../rows/aux-rows.ts";
+import { type RowStep, rowSteps } from "../rows/row-steps.ts";
 import type { ClientWrite } from "../types/records.ts";
 import type { ReplicaSet } from "../types/replica-set.ts";
 import { ignoreTransient } from "../types/transient-errors.ts";
@@ -19,7 +20,7 @@ import { HoldExpiry, type HoldExpiryOptions } from "./hold-expiry.ts";
 
 // The TTL reaper (active expiry), which frees the space of expired records.
 
-/** How many records are checked and removed together. More: fewer commits; fewer: writes wait less behind a commit. */
+/** The most records that are checked and removed together. More: fewer commits; fewer: writes wait less behind a commit. */
 const STEP = { limit: 200, maxBytes: 2 ** 20 };
 /** An expiry is reported at most SWEEP_MS late. A record that can't be removed yet is checked again after RETRY_MS. */
 const SWEEP_MS = 1_000;
@@ -46,6 +47,9 @@ export interface ExpiryReaperOptions {
   /** Called when some or all of this record has expired. */
   readonly onOver: (key: RowKey, partition: number, row: Row) => void;
 }
+
+/** A record, and the time of its row in the expiry index. */
+type DueRecord = RowKey & { readonly slot: number; readonly dueMs: number };
 
 /** Removes expired records, by ordinary writes that list the dots they saw. Reads hide an expired record even before
  *  its removal, because they check the clock. replica/expiry/expiry-horizon.ts decides when a record may be removed. */
@@ -118,7 +122,9 @@ export class ExpiryReaper {
         const last = due.at(-1);
         if (!last) break;
         const stepMs = env.clock.monotonicMs();
-        remaining += await this.#step(due, nowMs);
+        const records = due.map((row) => ({ ...recordOfAuxRow(row).record, slot: row.slot, dueMs: dueMs(row) }));
+        for await (const step of rowSteps(this.#options, "background", records))
+          remaining += await this.#step(step, nowMs);
         after = last.key;
         if (due.length < STEP.limit) break;
         // Leave half of the time to other work.
@@ -146,15 +152,13 @@ export class ExpiryReaper {
   }
 
   /** Returns how many records must stay for now. */
-  async #step(due: readonly RowRead[], nowMs: number): Promise<number> {
-    const { store, pipeline } = this.#options;
-    const records = due.map((row) => ({ ...recordOfAuxRow(row).record, slot: row.slot }));
-    const reads = await store.readRows(records);
+  async #step({ keys, reads }: RowStep<DueRecord>, nowMs: number): Promise<number> {
+    const { pipeline } = this.#options;
     const moved: Commit["rows"][number][] = [];
     const removals: ClientWrite[] = [];
     const held: (() => Promise<boolean>)[] = [];
     let remaining = 0;
-    for (const [i, record] of records.entries()) {
+    for (const [i, { dueMs: at, ...record }] of keys.entries()) {
       const read = reads[i];
       if (read?.body === null) {
         remaining += 1; // the damaged row must be repaired first
@@ -163,7 +167,6 @@ export class ExpiryReaper {
       const row = read?.body ? decodeRow(read.body) : null;
       const ends = row ? endsOf(row) : [];
       const [endMs = null] = ends;
-      const at = dueMs(due[i] as RowRead);
       if (row === null || endMs === null || endMs > nowMs) {
         moved.push(dueRow(record, at, false));
         // A reader that searched for later expiries, before the clock jumped, missed this record
@@ -196,7 +199,7 @@ export class ExpiryReaper {
     if (moved.length > 0) await pipeline.housekeep(commitOf({ rows: moved }));
     // A refused removal must not end the sweep: later records would not be reported as expired.
     for (const step of pipeline.stepsOf(removals)) {
-      const results = await pipeline.write(step).catch(ignoreTransient);
+      const results = await pipeline.writeInBackground(step).catch(ignoreTransient);
       remaining += results?.filter((result) => result instanceof Error || result.entry === null).length ?? step.length;
     }
     const ended = await Promise.all(held.map((end) => end().catch(ignoreTransient)));

@@ -1,5 +1,6 @@
 import type { Dot } from "../../../crdt/index.ts";
 import { decodeRow, hiddenDots, parseDotKey } from "../../../crdt/index.ts";
+import type { Env } from "../../runtime/env/env.ts";
 import type { RowKey, RowRead, Store } from "../../storage/store.ts";
 import { commitOf } from "../../storage/store.ts";
 import type { ExpiryFilter } from "../expiry/expiry-filter.ts";
@@ -8,6 +9,7 @@ import { bucketOfDay, DAY_MS, DAYS, dayOf, REPEAT_MS, readReceipt } from "../ide
 import { forgottenBucket } from "../old-formats/old-receipts.ts";
 import { recordOfAuxRow } from "../rows/aux-rows.ts";
 import type { Partition } from "../rows/partitions.ts";
+import { rowSteps } from "../rows/row-steps.ts";
 import type { Pipeline } from "../write/pipeline.ts";
 
 // Garbage collection of idempotency receipts, once their keys are too old to be repeated.
@@ -22,6 +24,7 @@ const OVER = { author: "starling", reason: "another copy of this value was remov
 export const KEEP_MS: number = (DAYS - 2) * DAY_MS;
 
 export interface ReceiptGcOptions extends Omit<ExpiryHorizonOptions, "replication"> {
+  readonly env: Pick<Env, "clock" | "account">;
   readonly store: Store;
   readonly pipeline: Pipeline;
   readonly partitions: readonly Partition[];
@@ -85,14 +88,16 @@ export class ReceiptGc {
       records.set(`${record.bucket}/${record.key}`, record);
     }
     if (records.size === 0) return;
-    const reads = await this.#options.store.readRows([...records.values()]);
-    const writes = [...records.values()].flatMap((record, i) => {
-      const dots = hiddenIn(reads[i]);
-      return dots.length === 0
-        ? []
-        : [{ ...record, ops: [{ path: [], removeAll: true } as const], seen: { dots }, ...OVER }];
-    });
-    for (const step of this.#options.pipeline.stepsOf(writes)) await this.#options.pipeline.write(step);
+    const { pipeline } = this.#options;
+    for await (const { keys, reads } of rowSteps(this.#options, "background", [...records.values()])) {
+      const writes = keys.flatMap((record, i) => {
+        const dots = hiddenIn(reads[i]);
+        return dots.length === 0
+          ? []
+          : [{ ...record, ops: [{ path: [], removeAll: true } as const], seen: { dots }, ...OVER }];
+      });
+      for (const step of pipeline.stepsOf(writes)) await pipeline.writeInBackground(step);
+    }
   }
 }
 

@@ -10,7 +10,7 @@ export interface StrandedOptions {
   readonly env: Pick<Env, "clock" | "log">;
   readonly partitions: readonly Partition[];
   readonly owners: Pick<ReplicaSet, "others">;
-  readonly pipeline: Pick<Pipeline, "alone">;
+  readonly pipeline: Pick<Pipeline, "alone" | "early">;
 }
 
 /** Drops buffered entries that wait for entries that no owner has. That happens if the author's disk was rolled back
@@ -38,6 +38,7 @@ export class StrandedEntries {
     const kept = early.filter((entry) => !this.#isStranded(p, entry));
     this.#options.env.log.warn("entries.stranded", { partition: p.id, entries: early.length - kept.length });
     early.splice(0, early.length, ...kept);
+    this.#options.pipeline.early.count(p.id, p.state);
   }
 
   /** Has every other owner reported, since the entry arrived, that it has nothing that this node is missing, not even

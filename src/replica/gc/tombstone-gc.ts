@@ -12,6 +12,7 @@ import type { Env } from "../../runtime/env/env.ts";
 import { commitOf, type RowKey, type RowRead, type Store } from "../../storage/store.ts";
 import { dueMs } from "../expiry/expiry-index.ts";
 import { recordOfAuxRow } from "../rows/aux-rows.ts";
+import { rowSteps } from "../rows/row-steps.ts";
 import { IDLE_MS, type NextRound, RETRY_MS, Rounds, type StableVectorOf } from "../stability/rounds.ts";
 import type { GcWrite, PlannedEntry } from "../types/records.ts";
 import type { ReplicaSet } from "../types/replica-set.ts";
@@ -31,7 +32,7 @@ export const COLLECTED = { author: "starling", reason: "all owners have its dele
 
 /** The most records in one round. More: fewer rounds for a mass delete; fewer: less memory. */
 const ROUND_MAX = 100_000;
-/** How many records are read and written together. More: fewer commits; fewer: clients' writes wait less. */
+/** The most records that are read and written together. More: fewer commits; fewer: clients' writes wait less. */
 const STEP = 200;
 
 export interface TombstoneGcOptions {
@@ -47,6 +48,7 @@ export interface TombstoneGcOptions {
 }
 
 type ReadRecord = RowKey & { readonly row: Row };
+type IndexedRecord = ReadRecord & { readonly slot: number; readonly indexed: RowRead };
 
 /** A record whose tombstones hid nothing after the first round. */
 interface Idle extends RowKey {
@@ -107,8 +109,7 @@ export class TombstoneGc {
   async #removeHidden(due: readonly RowRead[], stableVectorOf: StableVectorOf): Promise<Idle[]> {
     const { earliestNowMs, onStable, pipeline } = this.#options;
     const idle: Idle[] = [];
-    for (let at = 0; at < due.length && !this.#rounds.isStopped; at += STEP) {
-      const records = await this.#read(due.slice(at, at + STEP));
+    for await (const records of this.#read(due)) {
       await onStable(records, stableVectorOf);
       const withHidden = records.filter(({ row }) => garbageIn(row).hidden.length > 0);
       const removals = withHidden.map((record) => removalOf(record, (row) => garbageIn(row).hidden));
@@ -125,17 +126,27 @@ export class TombstoneGc {
     return idle;
   }
 
-  /** Reads the records of these index rows. Corrects an index row that doesn't match its record, as after the bucket's
-   *  key was destroyed. */
-  async #read(due: readonly RowRead[]): Promise<ReadRecord[]> {
-    const { store, pipeline, owners } = this.#options;
-    const keys = due.map((row) => ({ ...recordOfAuxRow(row).record, slot: row.slot }));
-    const reads = await store.readRows(keys);
-    // A damaged row must be repaired first.
-    const records = keys.flatMap((key, at) => {
-      const body = reads[at]?.body;
-      return body === null ? [] : { ...key, row: body ? decodeRow(body) : EMPTY_ROW, indexed: due[at] as RowRead };
-    });
+  /** Reads the records of these index rows, a step at a time. */
+  async *#read(due: readonly RowRead[]): AsyncGenerator<ReadRecord[], void> {
+    for (let at = 0; at < due.length && !this.#rounds.isStopped; at += STEP) {
+      const all = due
+        .slice(at, at + STEP)
+        .map((row) => ({ ...recordOfAuxRow(row).record, slot: row.slot, indexed: row }));
+      for await (const { keys, reads } of rowSteps(this.#options, "background", all)) {
+        // A damaged row must be repaired first.
+        const records = keys.flatMap((key, i) => {
+          const body = reads[i]?.body;
+          return body === null ? [] : { ...key, row: body ? decodeRow(body) : EMPTY_ROW };
+        });
+        await this.#dropStale(records);
+        yield records;
+      }
+    }
+  }
+
+  /** Corrects an index row that doesn't match its record, as after the bucket's key was destroyed. */
+  async #dropStale(records: readonly IndexedRecord[]): Promise<void> {
+    const { pipeline, owners } = this.#options;
     const stale = records.filter(
       (record) => tombstoneRowOf(record, record.row, owners.self)?.key !== record.indexed.key,
     );
@@ -147,7 +158,6 @@ export class TombstoneGc {
       conflict: false,
     }));
     if (rows.length > 0) await pipeline.housekeep(commitOf({ rows }));
-    return records;
   }
 
   /** Resolves with the number of records that it has changed. */

@@ -6,7 +6,7 @@ import type { Pipeline } from "../write/pipeline.ts";
 export async function writeInSteps(pipeline: Pipeline, writes: readonly GcWrite[]): Promise<number> {
   let changed = 0;
   for (const step of pipeline.stepsOf(writes)) {
-    const results = await pipeline.write(step);
+    const results = await pipeline.writeInBackground(step);
     changed += results.filter((result) => !(result instanceof Error) && result.entry).length;
   }
   return changed;

@@ -7,6 +7,7 @@ import type { ExpiryFilter } from "../expiry/expiry-filter.ts";
 import { haveDifferentValues } from "../idempotency/receipt-fields.ts";
 import { keysOfRequest, type Receipt, readReceipt } from "../idempotency/receipts.ts";
 import { type DiskSpaceMonitor, diskFull } from "../limits/disk-space.ts";
+import { readAllRows } from "../rows/row-steps.ts";
 import type { MigrationWrite } from "../types/records.ts";
 import type { ReplicaSet } from "../types/replica-set.ts";
 import type { ShareOwnership } from "../types/share-owners.ts";
@@ -145,7 +146,7 @@ export class BucketTransfer {
         receipt.duplicates[0]?.atMs || this.#options.expiryFilter.nowMs(),
         true,
       );
-      const known = (await this.#options.store.readRows(keys)).flatMap((read) =>
+      const known = (await readAllRows(this.#options.store, keys)).flatMap((read) =>
         read?.body ? readReceipt(read.body) : [],
       );
       const written = known.flatMap(({ duplicates }) => duplicates.filter(({ adds }) => adds));
@@ -162,7 +163,7 @@ export class BucketTransfer {
     owners.mustServe();
     owners.keys.mustBeHere();
     for (const step of pipeline.stepsOf(writes, STEP.limit)) {
-      const results = await pipeline.write(step);
+      const results = await pipeline.writeInBackground(step);
       const refusal = results.find((result) => result instanceof Error);
       if (refusal) throw refusal;
     }

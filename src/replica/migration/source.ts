@@ -12,6 +12,7 @@ import {
 } from "../../../crdt/index.ts";
 import { EMPTY_BYTES } from "../../kernel/bytes.ts";
 import type { ActorId } from "../../kernel/ids.ts";
+import type { Env } from "../../runtime/env/env.ts";
 import { finishInTurns } from "../../storage/mutex.ts";
 import type { RowKey, RowRead, Store } from "../../storage/store.ts";
 import { holdsIn } from "../escrow/hold.ts";
@@ -22,6 +23,7 @@ import type { DocumentStore } from "../read/documents.ts";
 import type { RowReader } from "../read/reader.ts";
 import { auxPrefix, recordOfAuxRow } from "../rows/aux-rows.ts";
 import type { Partition } from "../rows/partitions.ts";
+import { rowSteps, stepWeight } from "../rows/row-steps.ts";
 import { Unavailable } from "../types/unavailable.ts";
 import type { Pipeline } from "../write/pipeline.ts";
 
@@ -62,6 +64,7 @@ const INDEXES_MAX_AGE_MS = 60_000;
 
 export interface MigrationSourceOptions {
   readonly store: Store;
+  readonly env: Pick<Env, "account">;
   readonly pipeline: Pipeline;
   readonly partitions: readonly Partition[];
   readonly reader: Pick<RowReader, "read">;
@@ -117,9 +120,9 @@ export class MigrationSource {
   /** As many of these records as fit into one step, from the first on. */
   async read(bucket: string, keys: readonly string[]): Promise<MigratedRecord[]> {
     const wanted = keys.slice(0, STEP.limit).map((key) => ({ bucket, key }));
-    const rows = await this.#options.store.readRows(wanted);
+    const rows = await this.#options.store.readRows(wanted, this.#stepBytes);
     this.#requireUndamaged();
-    const reads = wanted.map(({ key }, i) => rows[i] ?? { key, body: EMPTY_BYTES });
+    const reads = wanted.slice(0, rows.length).map(({ key }, i) => rows[i] ?? { key, body: EMPTY_BYTES });
     return this.#completeRecords(bucket, reads);
   }
 
@@ -148,8 +151,10 @@ export class MigrationSource {
    *  read. */
   async holds(bucket: string, after: string | null): Promise<{ holds: HoldAt[]; next: string | null }> {
     const due = await this.#scan(dueBucket, "", after);
-    const reads = await this.#options.store.readRows(due.map((row) => recordOfAuxRow(row).record));
-    const holds = reads.flatMap((read) => (read?.body ? holdsAbout(bucket, read, decodeRow(read.body)) : []));
+    const records = due.map((row) => recordOfAuxRow(row).record);
+    const holds: HoldAt[] = [];
+    for await (const { reads } of rowSteps(this.#options, "background", records))
+      for (const read of reads) if (read?.body) holds.push(...holdsAbout(bucket, read, decodeRow(read.body)));
     return { holds, next: due.at(-1)?.key ?? null };
   }
 
@@ -199,8 +204,13 @@ export class MigrationSource {
     return { ...changes, isEnd: true };
   }
 
+  get #stepBytes(): number {
+    return stepWeight(this.#options.env.account, "background", STEP.maxBytes);
+  }
+
   async #scan(bucket: string, prefix: string, after: string | null): Promise<RowRead[]> {
-    const reads = await this.#options.store.scanKeys({ bucket, prefix, ...STEP, ...(after !== null && { after }) });
+    const range = { bucket, prefix, limit: STEP.limit, maxBytes: this.#stepBytes };
+    const reads = await this.#options.store.scanKeys(after === null ? range : { ...range, after });
     this.#requireUndamaged();
     return reads;
   }

@@ -423,7 +423,7 @@ export class Peers implements PeerHost {
     const gaps: Received["gaps"][number][] = [];
     const { pipeline, owners } = this.#options;
     owners.keys.mustBeHere();
-    for (const entries of decodeInParts(bodies)) {
+    for (const entries of decodeInParts(bodies, this.env.account)) {
       for (const entry of entries) checkGroup(entry, pipeline.place(entry).partition, this.partitions.length);
       gaps.push(...(await pipeline.receive(entries)).gaps);
     }

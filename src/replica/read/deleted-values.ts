@@ -18,7 +18,7 @@ const TIMEOUT_MS = 5_000;
 interface Host {
   readonly peerListener: PeerListener;
   readonly readiness: { peers(): readonly OutboundPeer[] };
-  journal(filter: { key: RowKey; limit: number }): Promise<JournalRecord[]>;
+  journal(filter: { key: RowKey; limit: number }): AsyncIterable<JournalRecord>;
 }
 
 export class DeletedValues {
@@ -44,11 +44,10 @@ export class DeletedValues {
   }
 
   async #inJournal(key: RowKey, deleteId: string): Promise<Uint8Array | null> {
-    const records = await this.#replica.journal({ key, limit: RECORDS_MAX });
-    const found = records.find((record) => {
+    for await (const record of this.#replica.journal({ key, limit: RECORDS_MAX })) {
       const entry = readJournalRecord(record);
-      return entry.deleteId === deleteId && entry.dropped === 0 && entry.lost.length > 0;
-    });
-    return found?.body ?? null;
+      if (entry.deleteId === deleteId && entry.dropped === 0 && entry.lost.length > 0) return record.body;
+    }
+    return null;
   }
 }

@@ -97,7 +97,7 @@ export class HistoryFloors {
     if ((await watermarks.reach({ maxMs: 0, without: 0 }, CATCH_UP_MS)).length > 0) return;
     const floor = await pipeline.alone(async () => ({
       vectors: partitions.map(({ state }) => state.vector.copy()),
-      journalSeq: (await store.readJournal({ limit: 1 }))[0]?.seq ?? 0,
+      journalSeq: (await store.readJournal({ limit: 1 }, 1))[0]?.seq ?? 0,
     }));
     const floors = withFloor(this.#floors, buckets, floor);
     if (!(await pipeline.remember([{ name: SETTING, value: JSON.stringify(savedOf(floors, handled)) }]))) return;

@@ -8,6 +8,7 @@ import { isReceipt } from "../idempotency/receipts.ts";
 import { recordOfAuxRow } from "../rows/aux-rows.ts";
 import type { Partition } from "../rows/partitions.ts";
 import { rowId } from "../rows/row-ids.ts";
+import { whileHolding } from "../rows/row-steps.ts";
 import type { BulkSource } from "../sync/host.ts";
 import { ROWS, type WireRow } from "../sync/messages.ts";
 import { type Loss, totalLoss } from "../types/status.ts";
@@ -48,10 +49,13 @@ export class LossAcceptance {
     const losses: Loss[] = [];
     for (const p of this.#options.partitions) {
       const damaged = [...p.damaged.keys()].sort((a, b) => a - b);
-      for (let at = 0; at < damaged.length; at += LEAVES_AT_ONCE)
-        losses.push(
-          await this.#acceptLeaves(p, damaged.slice(at, at + LEAVES_AT_ONCE), peers, isDryRun).catch(refused),
-        );
+      for (let at = 0; at < damaged.length;) {
+        const { leaves, weight } = await this.#repair.measureStep(p, damaged.slice(at, at + LEAVES_AT_ONCE));
+        const accept = (): Promise<Loss> => this.#acceptLeaves(p, leaves, peers, isDryRun).catch(refused);
+        // Each peer sends its rows of these leaves.
+        losses.push(await whileHolding(this.#options.env.account, "replication", weight * (1 + peers.length), accept));
+        at += leaves.length;
+      }
     }
     return totalLoss(losses);
   }

@@ -1,5 +1,5 @@
 import { type Dot, decodePart, dotKey, EMPTY_ROW, openRow, stateOfLeaf } from "../../../crdt/index.ts";
-import type { RowKey, Store } from "../../storage/store.ts";
+import type { RowKey } from "../../storage/store.ts";
 import { isDue } from "../expiry/expiry-index.ts";
 import { joinReceipts } from "../idempotency/deduplication.ts";
 import type { Receipt } from "../idempotency/receipts.ts";
@@ -7,6 +7,7 @@ import { isReceipt, keysBeside, readReceipt } from "../idempotency/receipts.ts";
 import { recordOfAuxRow } from "../rows/aux-rows.ts";
 import { documentOf } from "../rows/document-parts.ts";
 import { type KeyLocation, rowId } from "../rows/row-ids.ts";
+import { type RowSource, readAllRows, rowSteps } from "../rows/row-steps.ts";
 import type { WireRow } from "../sync/messages.ts";
 import type { Pipeline } from "../write/pipeline.ts";
 import type { Transaction } from "../write/transaction.ts";
@@ -22,34 +23,35 @@ export type GarbledRow = RowKey & { readonly slot: number };
  *  @param garbled this node's rows there that have a bad checksum. If the peer doesn't have such a row, it is removed:
  *  it would damage its leaf for ever */
 export async function syncAuxRows(
-  { store, pipeline }: { readonly store: Store; readonly pipeline: Pipeline },
+  options: RowSource & { readonly pipeline: Pipeline },
   batch: Transaction,
   beside: readonly WireRow[],
   garbled: readonly GarbledRow[],
 ): Promise<void> {
+  const { store, pipeline } = options;
   const rows = beside.filter((row) => !isDue(row));
   const peerRowIds = new Set(garbled.length > 0 ? rows.map(rowId) : []);
   for (const row of garbled) if (!peerRowIds.has(rowId(row))) batch.forget(row);
   if (rows.length === 0) return;
   await takeReceipts(store, pipeline, batch, rows.filter(isReceipt));
   const parts = rows.filter((row) => !isReceipt(row));
-  const held = await store.readRows(parts);
-  for (const [i, row] of parts.entries()) {
-    const local = held[i]?.body;
-    const place = pipeline.place(recordOfAuxRow(row).record);
-    const { dot } = documentOf(row);
-    const part = decodePart(dot, row.body);
-    // A part with more edits is one into which the peer has compacted others. It replaces them, and the peer no longer
-    // has them.
-    if (!local || part.edits > decodePart(dot, local).edits) batch.edits.push({ place, part, isRepaired: true });
-  }
+  for await (const { keys, reads } of rowSteps(options, "replication", parts))
+    for (const [i, row] of keys.entries()) {
+      const local = reads[i]?.body;
+      const place = pipeline.place(recordOfAuxRow(row).record);
+      const { dot } = documentOf(row);
+      const part = decodePart(dot, row.body);
+      // A part with more edits is one into which the peer has compacted others. It replaces them, and the peer no longer
+      // has them.
+      if (!local || part.edits > decodePart(dot, local).edits) batch.edits.push({ place, part, isRepaired: true });
+    }
   pipeline.planner.takeBackDoubled(batch);
   await pipeline.planner.resolveDuplicates(batch);
 }
 
 /** Receipts of the same requests may be stored under another day here, because a clock was wrong or it was midnight. */
 async function takeReceipts(
-  store: Store,
+  store: RowSource["store"],
   pipeline: Pipeline,
   batch: Transaction,
   rows: readonly WireRow[],
@@ -59,7 +61,12 @@ async function takeReceipts(
     const place = pipeline.place(recordOfAuxRow(row).record);
     return { place, receipt, keys: [row, ...keysBeside(place, receipt)] };
   });
-  const held = (await store.readRows(wanted.flatMap(({ keys }) => keys))).values();
+  const held = (
+    await readAllRows(
+      store,
+      wanted.flatMap(({ keys }) => keys),
+    )
+  ).values();
   for (const { place, receipt, keys } of wanted) {
     let local: Receipt | null = null;
     for (const _ of keys) {

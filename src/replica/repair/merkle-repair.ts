@@ -21,12 +21,15 @@ import { InputError } from "../../kernel/assert.ts";
 import { equalBytes } from "../../kernel/bytes.ts";
 import type { Env } from "../../runtime/env/env.ts";
 import { callRpc } from "../../runtime/transport/rpc.ts";
+import { sumOfBodies } from "../../storage/byte-limit.ts";
 import type { RowKey, Store } from "../../storage/store.ts";
 import { isDue, repairedDueRow } from "../expiry/expiry-index.ts";
 import { isAuxRow } from "../rows/aux-rows.ts";
+import { rowWeight } from "../rows/cell-weight.ts";
 import type { Partition } from "../rows/partitions.ts";
 import { type KeyLocation, locate, rowId } from "../rows/row-ids.ts";
 import { rowPages, slotRanges } from "../rows/row-pages.ts";
+import { stepWeight, whileHolding } from "../rows/row-steps.ts";
 import type { BulkSource } from "../sync/host.ts";
 import { ROWS, type RowsRequest, type RowsResponse, type WireRow } from "../sync/messages.ts";
 import type { SnapshotSizes } from "../sync/snapshot-reader.ts";
@@ -62,7 +65,17 @@ export interface MerkleRepairOptions extends TransactionContext {
   readonly reached: (partition: number, vector: VersionVector, timeoutMs: number) => Promise<boolean>;
 }
 
-interface CountedRows {
+/** Leaves whose rows fit into memory together. */
+export interface LeafStep {
+  readonly leaves: readonly number[];
+  /** What their rows will weigh in a transaction. */
+  readonly weight: number;
+}
+
+/** Says whether a step ends after this number of leaves, whose rows have this weight. */
+type IsStepFull = (leaves: number, weight: number) => boolean;
+
+interface CountedRows extends LeafStep {
   /** What the rows of a leaf add up to. */
   readonly sumOf: (leaf: number) => Digest;
   /** The leaves in which a row has a bad checksum, apart from rows of the indexes by time. */
@@ -107,7 +120,30 @@ export class MerkleRepair {
 
   /** Like `scrub`, for callers inside `pipeline.alone`. */
   async scrubNow(p: Partition, leaves: readonly number[] = leavesOf(this.#options.layout)): Promise<number[]> {
-    const { sumOf, bad, badIndexRows } = await this.#countRows(p, leaves);
+    await this.#checkLeaves(p, await this.#countRows(p, leaves));
+    return [...p.damaged.keys()];
+  }
+
+  /** Like `scrubNow`, for as many of the first leaves as a transaction can load. A peer's rows don't tell how many
+   *  these are: it may have deleted what takes gigabytes here.
+   *  @param leavesMin how many leaves the step has in any case */
+  async scrubStep(p: Partition, leaves: readonly number[], leavesMin = 1): Promise<LeafStep> {
+    const counted = await this.#countStep(p, leaves, leavesMin);
+    await this.#checkLeaves(p, counted);
+    return counted;
+  }
+
+  /** The leaves that `scrubStep` would take. This marks none of them. */
+  measureStep(p: Partition, leaves: readonly number[]): Promise<LeafStep> {
+    return this.#countStep(p, leaves, 1);
+  }
+
+  #countStep(p: Partition, leaves: readonly number[], leavesMin: number): Promise<CountedRows> {
+    const weightMax = stepWeight(this.#options.env.account, "replication");
+    return this.#countRows(p, leaves, (count, weight) => count >= leavesMin && weight >= weightMax);
+  }
+
+  async #checkLeaves(p: Partition, { leaves, sumOf, bad, badIndexRows }: CountedRows): Promise<void> {
     const changesBefore = this.damageChanges;
     for (const leaf of leaves)
       this.#checkLeaf(p, leaf, digestDelta(p.sums.inventoryOf(leaf), sumOf(leaf)), bad.has(leaf));
@@ -115,23 +151,36 @@ export class MerkleRepair {
     const slotOf = (record: RowKey): number => locate(this.#options, record).slot;
     const repaired = [...badIndexRows.values()].flat().map((row) => repairedDueRow(row, slotOf));
     if (this.damageChanges !== changesBefore || repaired.length > 0) await this.#options.pipeline.saveDamage(repaired);
-    return [...p.damaged.keys()];
   }
 
-  async #countRows(p: Partition, leaves: readonly number[]): Promise<CountedRows> {
+  async #countRows(p: Partition, leaves: readonly number[], isFull?: IsStepFull): Promise<CountedRows> {
     const { store, layout } = this.#options;
     const sums = new Uint32Array(p.sums.inventories.length);
     const bad = new Set<number>();
     const badIndexRows = new Map<number, GarbledRow[]>();
+    let [weight, lastLeaf] = [0, -1];
+    const counted = (count: number): CountedRows => {
+      return { leaves: leaves.slice(0, count), weight, sumOf: (leaf) => readSum(sums, 4 * leaf), bad, badIndexRows };
+    };
     for (const range of slotRanges(layout, p.id, leaves))
       for await (const rows of rowPages(store, range))
         for (const read of rows) {
           const leaf = leafOf(read.slot, layout);
+          // The slot of a damaged row may be wrong.
+          if (isFull && read.body && leaf !== lastLeaf) {
+            const before = leaves.indexOf(leaf);
+            if (before > 0 && isFull(before, weight)) return counted(before);
+            lastLeaf = leaf;
+          }
           if (read.body === null && isDue(read)) badIndexRows.set(leaf, [...(badIndexRows.get(leaf) ?? []), read]);
           else if (read.body === null) bad.add(leaf);
-          else if (!isAuxRow(read)) addDigest(sums, 4 * leaf, this.inventoryOf(read, decodeRow(read.body)));
+          else if (!isAuxRow(read)) {
+            const row = decodeRow(read.body);
+            addDigest(sums, 4 * leaf, this.inventoryOf(read, row));
+            weight += storedWeight({ row, bytes: read.body.length });
+          }
         }
-    return { sumOf: (leaf) => readSum(sums, 4 * leaf), bad, badIndexRows };
+    return counted(leaves.length);
   }
 
   /** A marked leaf may be damaged again, and lose writes since it was marked. Then only a peer that has those writes,
@@ -213,7 +262,28 @@ export class MerkleRepair {
     const remote = { rows: this.decodeRows(rows, partition, beside), vector, beside };
     // Healing needs a local vector that covers the peer's, so first wait for entries that are in flight.
     await this.#options.reached(partition, remote.vector, 5_000);
-    return this.#options.pipeline.alone(() => this.#reconcile(partition, leaves, remote));
+    const { pipeline, env } = this.#options;
+    let healed = 0;
+    for (let left = leaves; left.length > 0;)
+      await pipeline.alone(async () => {
+        pipeline.admitEntries();
+        const step = await this.scrubStep(pipeline.partition(partition), left);
+        left = left.slice(step.leaves.length);
+        const now = { ...remote, beside: this.takeBeside(beside, left) };
+        const weight = step.weight + 2 * sumOfBodies(rows);
+        healed += await whileHolding(env.account, "replication", weight, () =>
+          this.#reconcile(partition, step.leaves, now),
+        );
+      });
+    return healed;
+  }
+
+  /** Takes the auxiliary rows out of this list, except for those of the leaves that a later step handles. */
+  takeBeside(beside: WireRow[], later: readonly number[]): WireRow[] {
+    const taken: WireRow[] = [];
+    for (const row of beside.splice(0))
+      (later.length > 0 && later.includes(locate(this.#options, row).leaf) ? beside : taken).push(row);
+    return taken;
   }
 
   /** Counts the rows of marked leaves that were not counted in this run. That is done before a peer is asked: its
@@ -248,7 +318,7 @@ export class MerkleRepair {
     return decoded;
   }
 
-  /** @param leaves the leaves that the peer reports as sound. Rows of other leaves prove nothing */
+  /** @param leaves leaves that were just scrubbed, and that the peer reports as sound. Rows of other leaves prove nothing */
   async #reconcile(
     partition: number,
     leaves: readonly number[],
@@ -259,9 +329,7 @@ export class MerkleRepair {
     },
   ): Promise<number> {
     const { pipeline } = this.#options;
-    pipeline.admitEntries();
     const p = pipeline.partition(partition);
-    await this.scrubNow(p, leaves);
     const batch = pipeline.newBatch();
     const undo = p.sums.snapshot();
     const garbled: GarbledRow[] = [];
@@ -372,6 +440,11 @@ export interface StoredState {
   /** Empty, and of 0 bytes, if its checksum is bad. */
   readonly row: Row;
   readonly bytes: number;
+}
+
+/** A stored row in a transaction, which also encodes it again. */
+export function storedWeight({ row, bytes }: Pick<StoredState, "row" | "bytes">): number {
+  return rowWeight(row, bytes) + bytes;
 }
 
 /** Sets the sums of a healed leaf to those of its present rows, all of which were compared with a sound peer's. To be

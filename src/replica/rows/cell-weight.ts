@@ -20,6 +20,11 @@ export function rowWeight(row: Row, bytes: number): number {
   return row.cells.size * CELL_BYTES + bytes;
 }
 
+/** What a stored row will weigh once it is decoded. */
+export function decodedWeight(body: Uint8Array): number {
+  return body.length > 0 ? countCells(body) * CELL_BYTES + body.length : 0;
+}
+
 /** Whether these stored rows will weigh at most `room` once they are decoded. For small rows, their length tells. */
 export function fitWhenDecoded(
   reads: readonly ({ readonly body: Uint8Array | null } | undefined)[],

@@ -1,6 +1,7 @@
 import { changesBetween, decodeRow, encodeRow, rowBytesMax, withChanges } from "../../../crdt/index.ts";
 import { InputError } from "../../kernel/assert.ts";
 import { type MemorySizes, sizesOf } from "../../kernel/memory-sizes.ts";
+import { bodyBytes, readWithin } from "../../storage/byte-limit.ts";
 import { Mutex } from "../../storage/mutex.ts";
 import type {
   Commit,
@@ -22,6 +23,7 @@ import { type DeferredDraft, type DeferredRow, DeferredRows } from "./deferred-r
 import { LargeRow } from "./large-row.ts";
 import { rowId } from "./row-ids.ts";
 import { rowPages } from "./row-pages.ts";
+import { readAllRows } from "./row-steps.ts";
 
 // Delta encoding of large rows, against write amplification. A row is stored as one blob, so writing a large row is
 // slow. After a small change, the stored row therefore stays as it is, and the changes go into a separate delta row.
@@ -70,6 +72,7 @@ export class DeltaRowStore implements Store {
 
   async load(): ReturnType<Store["load"]> {
     const state = await this.#inner.load();
+    // The limits of deferred-rows.ts bound these rows, and all of them stay in memory.
     const changes = await this.#inner.scanKeys({
       bucket: changesBucket,
       prefix: "",
@@ -77,7 +80,10 @@ export class DeltaRowStore implements Store {
       maxBytes: Number.MAX_SAFE_INTEGER,
     });
     const intact = changes.filter(({ body }) => body !== null);
-    const rows = await this.#inner.readRows(intact.map((read) => recordOfAuxRow(read).record));
+    const rows = await readAllRows(
+      this.#inner,
+      intact.map((read) => recordOfAuxRow(read).record),
+    );
     const loaded = new DeferredRows(this.#deferredShare);
     const deferred = loaded.draft();
     for (const [i, read] of intact.entries()) deferred.set(...decodeDeferred(read, rows[i]));
@@ -96,7 +102,7 @@ export class DeltaRowStore implements Store {
    *  tried. */
   async #recordsOfDamaged(changes: RowRead): Promise<readonly RowRead[]> {
     const record = recordNamedBy(changes);
-    const [named] = record ? await this.#inner.readRows([record]) : [];
+    const [named] = record ? await this.#inner.readRows([record], 1) : [];
     if (named?.slot === changes.slot) return [named];
     const inSlot: RowRead[] = [];
     for await (const rows of rowPages(this.#inner, { from: changes.slot, to: changes.slot + 1 }))
@@ -199,11 +205,11 @@ export class DeltaRowStore implements Store {
     return deferred ? { ...read, body: deferred.now && encodeRow(deferred.now) } : read;
   };
 
-  readRows(keys: readonly RowKey[]): Promise<(RowRead | undefined)[]> {
+  readRows(keys: readonly RowKey[], maxBytes: number): Promise<(RowRead | undefined)[]> {
     return this.#read(
-      () => this.#inner.readRows(keys),
+      () => this.#inner.readRows(keys, maxBytes),
       (reads) => reads,
-      (reads) => reads.map((read) => read && this.#withCurrentBody(read)),
+      (reads) => readWithin(reads, maxBytes, (read) => read && this.#withCurrentBody(read), bodyBytes),
     );
   }
 

@@ -4,6 +4,7 @@ import {
   adoptRow,
   adoptVector,
   EMPTY_ROW,
+  encodeRow,
   foldStubs,
   isPresent,
   openRow,
@@ -13,17 +14,20 @@ import {
   wantsSnapshot,
 } from "../../../crdt/index.ts";
 import { equalBytes } from "../../kernel/bytes.ts";
-import type { Commit } from "../../storage/store.ts";
+import { type Commit, DiskFullError } from "../../storage/store.ts";
+import { diskFull } from "../limits/disk-space.ts";
 import { type GarbledRow, syncAuxRows } from "../repair/aux-row-sync.ts";
 import type { MerkleRepair, MerkleRepairOptions, PeerRow, StoredState } from "../repair/merkle-repair.ts";
-import { resum } from "../repair/merkle-repair.ts";
+import { resum, storedWeight } from "../repair/merkle-repair.ts";
 import type { Partition } from "../rows/partitions.ts";
 import { type Hashing, locate } from "../rows/row-ids.ts";
+import { stepWeight, whileHolding } from "../rows/row-steps.ts";
 import { snapshotCheckpoint } from "../rows/snapshot-checkpoint.ts";
 import type { WireRow } from "../sync/messages.ts";
 import { Removals } from "../write/removals.ts";
 import type { FetchedSnapshot } from "./fetch.ts";
-import { decodeRows } from "./staged-rows.ts";
+import { UNKNOWN_SUM } from "./server.ts";
+import { decodeRows, encodeRows } from "./staged-rows.ts";
 import type { SnapshotTarget } from "./target.ts";
 
 // Installs a staged snapshot of a partition by merging it, without stopping the replica.
@@ -69,8 +73,12 @@ export class SnapshotInstaller {
     const isBegun = await pipeline.alone(async () => {
       if (!wantsSnapshot(p.state, fetched.floor) || fetched.unsent.some((leaf) => p.damaged.has(leaf))) return false;
       // The unsent leaves go first: writes that arrive from now on must not be mistaken for earlier ones.
-      const chosen = await this.#withStaged(p, plan, await this.#unsent(p, fetched));
-      await this.#options.target.addWith(fetched.target, (settings) => this.#adopt(p, plan, chosen, settings));
+      const unsent = await this.#unsent(p, fetched);
+      const unsentRead = withRows(unsent).length;
+      const chosen = await this.#withStaged(p, plan, unsent);
+      await this.#options.target.addWith(fetched.target, (settings) =>
+        this.#step(p, plan, chosen, unsentRead, settings),
+      );
       return true;
     });
     if (isBegun) await this.resume(partition);
@@ -85,7 +93,7 @@ export class SnapshotInstaller {
     if (vector) {
       const plan = this.#planOf(p, vector);
       while (plan.left.size > 0)
-        await pipeline.alone(async () => this.#adopt(p, plan, await this.#withStaged(p, plan, new Map())));
+        await pipeline.alone(async () => this.#step(p, plan, await this.#withStaged(p, plan, new Map()), 1));
     }
     await store.staging.drop(partition);
     // Retry entries that waited for one in the snapshot, as it may never be resent. In other partitions these are parts
@@ -104,23 +112,36 @@ export class SnapshotInstaller {
     return { vector, removals: new Removals(this.#options.store, id, vector), left, beside: [] };
   }
 
-  /** The leaves that the peer did not send. Nearly all are unchanged since the request. */
+  /** The leaves that the peer did not send. Nearly all are unchanged since the request. Changed leaves that don't
+   *  fit into the first transaction are staged, as the peer would have sent them. */
   async #unsent(p: Partition, { unsent, askedAt, sums }: FetchedSnapshot): Promise<Map<number, SnapshotLeaf>> {
     const chosen = new Map<number, SnapshotLeaf>(unsent.map((leaf) => [leaf, "alike"]));
     const changed = unsent.filter((leaf) => !equalBytes(p.sums.inventoryOf(leaf), sums(leaf)));
+    let room = stepWeight(this.#options.env.account, "replication");
     for (const leaf of changed) {
       const localRows = await this.#repair.readLeaves(p, [leaf]);
-      chosen.set(
-        leaf,
-        new Map(
-          [...localRows].map(([id, { key, row }]) => [
-            id,
-            { key: locate(this.#options, key), row: unsentRow(row, askedAt) },
-          ]),
-        ),
-      );
+      const rows = new Map<string, PeerRow>();
+      for (const [id, local] of localRows) {
+        rows.set(id, { key: locate(this.#options, local.key), row: unsentRow(local.row, askedAt) });
+        room -= 2 * storedWeight(local); // the transaction reads it again
+      }
+      if (room >= 0) chosen.set(leaf, rows);
+      else {
+        await this.#stage(p, leaf, rows.values());
+        chosen.delete(leaf);
+      }
     }
     return chosen;
+  }
+
+  /** The leaf gets no inventory, because it lacks what was removed here since the request. */
+  async #stage(p: Partition, leaf: number, rows: Iterable<PeerRow>): Promise<void> {
+    const body = encodeRows(
+      Array.from(rows, ({ key: { bucket, key }, row }) => ({ bucket, key, body: encodeRow(row) })),
+    );
+    await this.#options.store.staging.put(p.id, [{ leaf, sum: UNKNOWN_SUM, body }]).catch((error: unknown) => {
+      throw error instanceof DiskFullError ? diskFull("full") : error;
+    });
   }
 
   /** Adds as many staged leaves from disk as fit in one transaction, and at least one. */
@@ -140,20 +161,39 @@ export class SnapshotInstaller {
     return chosen;
   }
 
-  /** Installs these leaves in one transaction. The last such transaction raises the partition's vector.
+  /** Installs as many of these leaves as one transaction can load of this node's own rows.
+   *  @param leavesMin how many of the first leaves with rows it installs in any case
    *  @param more settings to commit with the leaves */
+  async #step(
+    p: Partition,
+    plan: Plan,
+    chosen: Map<number, SnapshotLeaf>,
+    leavesMin: number,
+    more: Commit["settings"] = [],
+  ): Promise<void> {
+    const { pipeline, env } = this.#options;
+    pipeline.admitEntries();
+    const wanted = withRows(chosen);
+    // `#adopt` treats a garbled row as absent. Its leaf must be marked as damaged first, or the sums would still
+    // include the row.
+    const { leaves, weight } = await this.#repair.scrubStep(p, wanted, leavesMin);
+    const later = wanted.slice(leaves.length);
+    for (const leaf of later) chosen.delete(leaf);
+    const beside = this.#repair.takeBeside(plan.beside, later);
+    // The next step reads the later leaves from disk again.
+    plan.beside.length = 0;
+    await whileHolding(env.account, "replication", weight, () => this.#adopt(p, { ...plan, beside }, chosen, more));
+  }
+
+  /** Installs these leaves in one transaction. The last such transaction raises the partition's vector. */
   async #adopt(
     p: Partition,
     { vector, removals, left, beside }: Plan,
     chosen: ReadonlyMap<number, SnapshotLeaf>,
-    more: Commit["settings"] = [],
+    more: Commit["settings"],
   ): Promise<void> {
     const { pipeline } = this.#options;
-    pipeline.admitEntries();
-    const touched = [...chosen].filter(([, content]) => typeof content !== "string").map(([leaf]) => leaf);
-    // Below, a garbled row is treated as absent. Its leaf must be marked as damaged first, or the sums would still
-    // include the row.
-    await this.#repair.scrubNow(p, touched);
+    const touched = withRows(chosen);
     const garbled: GarbledRow[] = [];
     const localRows = await this.#repair.readLeaves(p, touched, garbled);
     const removedAbove = await removals.read(p.state);
@@ -194,12 +234,16 @@ export class SnapshotInstaller {
     const settings = [...snapshotCheckpoint(p.id, state, place), ...more];
     await pipeline.adopt(batch, { floors, sums: pipeline.sumsToSave([p]), damaged, settings }, undo);
     if (place === "beside") this.#savedBeside.add(vector);
-    beside.length = 0;
     for (const leaf of chosen.keys()) left.delete(leaf);
     this.#repair.noteHealed(p, heals);
     // The rows of a lost leaf don't match the vector. Any owner can repair the leaf.
     for (const leaf of lost) this.#repair.quarantine(p.id, leaf);
   }
+}
+
+/** The leaves whose rows must be merged. */
+function withRows(chosen: ReadonlyMap<number, SnapshotLeaf>): number[] {
+  return [...chosen].filter(([, content]) => typeof content !== "string").map(([leaf]) => leaf);
 }
 
 /** The snapshot's version of every row that this node or the snapshot has. */

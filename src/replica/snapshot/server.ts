@@ -2,8 +2,11 @@ import { slotsOf, type VersionVector } from "../../../crdt/index.ts";
 import { InputError } from "../../kernel/assert.ts";
 import { concatBytes, equalBytes } from "../../kernel/bytes.ts";
 import type { Timer } from "../../runtime/env/env.ts";
+import type { MemoryClaim } from "../../runtime/env/memory-account.ts";
+import { sumOfBodies } from "../../storage/byte-limit.ts";
 import { DamagedError, type StoredRow, type StoreSnapshot } from "../../storage/store.ts";
 import type { MerkleRepair, MerkleRepairOptions } from "../repair/merkle-repair.ts";
+import { stepWeight } from "../rows/row-steps.ts";
 import type { DifferingLeaves, SnapshotOpen, SnapshotOpened, SnapshotRead, SnapshotRows } from "../sync/messages.ts";
 import { Unavailable } from "../types/unavailable.ts";
 import { IdempotentLeaves } from "./idempotent-leaves.ts";
@@ -31,6 +34,8 @@ export interface SnapshotServerOptions extends MerkleRepairOptions {
 interface OpenSnapshot {
   readonly snapshot: StoreSnapshot;
   timer: Timer;
+  /** The rows of the last response. They may wait on the link until the peer asks for more. */
+  readonly claim: MemoryClaim;
   /** A row that is being sent in pieces, cached so that it is read only once. */
   large: { readonly offset: number; readonly row: StoredRow } | null;
 }
@@ -71,7 +76,8 @@ export class SnapshotServer {
       const begun = await this.#options.pipeline.alone(() => this.#begin(request));
       const snapshot = await begun.opening;
       const id = this.#nextId++;
-      this.#snapshots.set(id, { snapshot, timer: this.#idleTimer(id), large: null });
+      const claim = this.#options.env.account.claim("replication");
+      this.#snapshots.set(id, { snapshot, timer: this.#idleTimer(id), claim, large: null });
       const { staged } = begun;
       const vector = this.#options.vectors.encode(begun.vector);
       const floor = this.#options.vectors.encode(begun.floor, begun.vector);
@@ -142,8 +148,11 @@ export class SnapshotServer {
     if (!open) throw new InputError("unknown-copy", "this snapshot is closed; open a new one");
     open.timer.cancel();
     open.timer = this.#idleTimer(id);
-    const bytes = Math.min(maxBytes, this.#options.sizes.answerBytes);
+    const { env, sizes } = this.#options;
+    const bytes = stepWeight(env.account, "replication", Math.min(maxBytes, sizes.answerBytes));
     const rows = open.large?.offset === offset ? [open.large.row] : await open.snapshot.read(offset, bytes);
+    open.large = null;
+    if (this.#snapshots.has(id)) open.claim.resize(sumOfBodies(rows));
     const [first] = rows;
     if (!first || (skip === 0 && first.body.length <= bytes)) return { rows: rows.map(toWireRow) };
     open.large = { offset, row: first };
@@ -155,6 +164,7 @@ export class SnapshotServer {
     const open = this.#snapshots.get(id);
     this.#snapshots.delete(id);
     open?.timer.cancel();
+    open?.claim.release();
     await open?.snapshot.close();
   }
 

@@ -2,8 +2,11 @@ import { InputError } from "../../kernel/assert.ts";
 import { concatBytes } from "../../kernel/bytes.ts";
 import type { MemorySizes } from "../../kernel/memory-sizes.ts";
 import type { Clock, Env } from "../../runtime/env/env.ts";
+import type { MemoryAccount } from "../../runtime/env/memory-account.ts";
 import type { Link } from "../../runtime/transport/link.ts";
 import { callRpc } from "../../runtime/transport/rpc.ts";
+import { sumOfBodies } from "../../storage/byte-limit.ts";
+import { stepWeight } from "../rows/row-steps.ts";
 import {
   SNAPSHOT_CLOSE,
   SNAPSHOT_OPEN,
@@ -48,7 +51,7 @@ const MIN_BYTES = 2 ** 16;
 const MAX_ROW_BYTES = 2 ** 29;
 
 export interface ReadingOptions {
-  readonly env: Pick<Env, "clock">;
+  readonly env: Pick<Env, "clock" | "account">;
   readonly sizes: Pick<SnapshotSizes, "answerBytes">;
 }
 
@@ -56,6 +59,7 @@ export interface ReadingOptions {
 export class SnapshotReader {
   readonly #link: Link;
   readonly #clock: Clock;
+  readonly #account: MemoryAccount;
   readonly #maxBytes: number;
   readonly #opened: SnapshotOpened;
   #bytes: number;
@@ -63,6 +67,7 @@ export class SnapshotReader {
   private constructor(link: Link, { env, sizes }: ReadingOptions, opened: SnapshotOpened) {
     this.#link = link;
     this.#clock = env.clock;
+    this.#account = env.account;
     this.#maxBytes = sizes.answerBytes;
     this.#bytes = Math.min(FIRST_BYTES, this.#maxBytes);
     this.#opened = opened;
@@ -81,16 +86,20 @@ export class SnapshotReader {
   /** Yields the rows in slot order, and prefetches the next response while the caller works. The snapshot is closed
    *  even if reading fails, because a peer serves only a few snapshots at a time, and other nodes may be waiting. */
   async *rows(): AsyncGenerator<readonly WireRow[]> {
+    const claim = this.#account.claim("replication");
     try {
       let next = this.#read(0);
       for (let offset = 0; offset < this.#opened.rows;) {
         const rows = await next;
         if (rows.length === 0) throw new InputError("bad-copy", "the peer's snapshot is truncated");
         offset += rows.length;
+        // The caller decodes these rows, and encodes them again. The next response arrives meanwhile.
+        claim.resize(3 * sumOfBodies(rows) + this.#bytes);
         if (offset < this.#opened.rows) next = this.#read(offset);
         yield rows;
       }
     } finally {
+      claim.release();
       this.close();
     }
   }
@@ -133,6 +142,7 @@ export class SnapshotReader {
   }
 
   async #requestPage(offset: number, skip: number): Promise<SnapshotRows> {
+    this.#bytes = stepWeight(this.#account, "replication", this.#bytes);
     const body = { id: this.#opened.id, offset, maxBytes: this.#bytes, skip };
     const sentMs = this.#clock.monotonicMs();
     const response = await callRpc(this.#link, SNAPSHOT_READ, body, READ_TIMEOUT_MS);

@@ -1,8 +1,10 @@
+import type { Entry } from "../../../crdt/index.ts";
 import { InputError } from "../../kernel/assert.ts";
+import type { MemoryAccount } from "../../runtime/env/memory-account.ts";
 import { DiskFullError } from "../../storage/store.ts";
 import { diskFull } from "../limits/disk-space.ts";
 import { Unavailable } from "../types/unavailable.ts";
-import { divide, RowsTooHeavy, refuseOrForce } from "./heavy-jobs.ts";
+import { divide, type EntriesJob, RowsTooHeavy, refuseOrForce } from "./heavy-jobs.ts";
 import { type BatchJob, isFull, type Job, takeBatch } from "./jobs.ts";
 import { EntryFailed } from "./quarantine.ts";
 import type { Transaction } from "./transaction.ts";
@@ -11,10 +13,13 @@ import type { Transaction } from "./transaction.ts";
 
 /** What the loop calls for the jobs that it takes. */
 export interface JobWork {
+  readonly account: MemoryAccount;
   /** Makes an empty batch: on top of `under`, whose commit is in flight, or else on top of the published state. */
   begin(under: Transaction | null): Transaction;
   /** Applies jobs to a batch. Returns functions that deliver their results, to be called once the batch is durable. */
   plan(batch: Transaction, jobs: readonly BatchJob[]): Promise<(() => void)[]>;
+  /** See `Planner.withUnblocked`. */
+  withUnblocked(job: EntriesJob): readonly Entry[];
   /** Commits a batch and publishes it. Rejects with DiskFullError if the disk is full; then nothing was written. */
   commit(batch: Transaction): Promise<void>;
   /** Makes a call at the end of this turn of the event loop. */
@@ -171,6 +176,7 @@ export class GroupCommit {
         if (!forming || !isLate) await new Promise<void>((resolve) => this.#work.soon(resolve));
       }
       const jobs: BatchJob[] = lacksRoom ? [] : takeBatch(this.#queue, forming?.jobs, this.#jobsMax(previous, forming));
+      if (isRefused(jobs)) continue;
       if (jobs.length > 0) {
         forming ??= { batch: this.#work.begin(under?.batch ?? null), jobs: [], answers: [] };
         const outcome = await this.#plan(forming, jobs);
@@ -196,8 +202,10 @@ export class GroupCommit {
   /** Returns jobs whose rows didn't fit to the queue. True if they must wait for the transactions in progress.
    *  @param wereAlone no other rows took up the memory */
   #putBack(jobs: readonly BatchJob[], why: RowsTooHeavy, wereAlone: boolean): boolean {
-    const parts = divide(jobs);
-    this.#queue.unshift(...(parts ?? (wereAlone ? jobs.flatMap((job) => refuseOrForce(job, why)) : jobs)));
+    const { account, withUnblocked } = this.#work;
+    const parts = divide(jobs, account);
+    const alone = (job: BatchJob): BatchJob[] => refuseOrForce(job, why, withUnblocked);
+    this.#queue.unshift(...(parts ?? (wereAlone ? jobs.flatMap(alone) : jobs)));
     return !parts && !wereAlone;
   }
 
@@ -222,6 +230,7 @@ export class GroupCommit {
         return error;
       }
       if (error instanceof EntryFailed && this.#failed === null) {
+        forming.batch.release();
         this.#queue.unshift(...forming.jobs);
         return false;
       }
@@ -247,11 +256,13 @@ export class GroupCommit {
         const nowMs = this.#work.nowMs();
         if (nowMs - startedMs > SLOW_COMMIT_MS) this.#slowUntilMs = nowMs + STAYS_SLOW_MS;
         this.#commitStartedMs = null;
+        batch.release();
         this.#deliverResults(answers);
         return null;
       },
       (error: unknown): Refusal => {
         this.#commitStartedMs = null;
+        batch.release();
         const isFull = error instanceof DiskFullError;
         const why = isFull ? diskFull("full") : notCommitted();
         for (const job of jobs) reject(job, why);
@@ -274,6 +285,7 @@ export class GroupCommit {
   }
 
   #rejectAll(forming: Forming | null, why: Unavailable): void {
+    forming?.batch.release();
     for (const job of forming?.jobs ?? []) reject(job, why);
   }
 
@@ -288,6 +300,13 @@ export class GroupCommit {
       if (!known) throw error;
     }
   }
+}
+
+/** Rejects the part of a divided job that must not run any more. Such a part is always taken by itself. */
+function isRefused([job]: readonly BatchJob[]): boolean {
+  const refusal = job?.kind === "write" ? job.refusal?.() : undefined;
+  if (job && refusal) reject(job, refusal);
+  return refusal !== undefined;
 }
 
 function notCommitted(): Unavailable {

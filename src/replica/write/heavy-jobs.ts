@@ -1,14 +1,25 @@
-import { decodeEntry, decodeRow, type Entry, encodeEntry, encodeRow, type Row } from "../../../crdt/index.ts";
+import {
+  decodeEntry,
+  decodeRow,
+  EMPTY_ROW,
+  type Entry,
+  encodeEntry,
+  encodeRow,
+  type Row,
+  rowBytesMax,
+} from "../../../crdt/index.ts";
 import { InputError } from "../../kernel/assert.ts";
 import { isMarkKey } from "../../kernel/device-mark-keys.ts";
+import type { MemoryAccount, MemoryClaim } from "../../runtime/env/memory-account.ts";
 import { rowId } from "../rows/row-ids.ts";
+import { Unavailable } from "../types/unavailable.ts";
 import type { Accepted, BatchJob, Received } from "./jobs.ts";
 
 // Jobs whose stored rows don't fit into memory together. A small job can name many large rows: a batch of 1 kB that
 // adds an element to each of 16 large sets needs 330 MiB. Such a job is divided among several transactions.
 
 type WriteJob = BatchJob & { kind: "write" };
-type EntriesJob = BatchJob & { kind: "entries" };
+export type EntriesJob = BatchJob & { kind: "entries" };
 
 /** A smaller row stays decoded in its result. */
 const PACKED_CELLS_MIN = 64;
@@ -24,17 +35,27 @@ export class RowsTooHeavy extends Error {
 }
 
 /** The same work in smaller steps, in the same order. Null if there are none. */
-export function divide(jobs: readonly BatchJob[]): BatchJob[] | null {
+export function divide(jobs: readonly BatchJob[], account: MemoryAccount): BatchJob[] | null {
   const [job] = jobs;
   if (!job || jobs.length > 1) return jobs.map((each) => ({ ...each, heavy: "bounded" }));
   if (job.kind === "entries") return job.entries.length > 1 ? divideEntries(job) : null;
-  return job.kind === "write" && job.requests.length > 1 && !job.isAtomic ? divideWrites(job) : null;
+  return job.kind === "write" && job.requests.length > 1 && !job.isAtomic ? divideWrites(job, account) : null;
 }
 
 /** For an indivisible job that doesn't fit even by itself. A single record must stay writable, and a peer's entries
- *  must be applied, so only an atomic write to several records is refused. Returns the jobs that remain to be run. */
-export function refuseOrForce(job: BatchJob, { weightMax }: RowsTooHeavy): BatchJob[] {
+ *  must be applied, so only an atomic write to several records is refused. Returns the jobs that remain to be run.
+ *  @param withUnblocked see `Planner.withUnblocked` */
+export function refuseOrForce(
+  job: BatchJob,
+  { weightMax }: RowsTooHeavy,
+  withUnblocked: (job: EntriesJob) => readonly Entry[],
+): BatchJob[] {
+  if (job.kind === "entries" && !job.isUnblocked) {
+    const entries = withUnblocked(job);
+    if (entries.length > 1) return divideEntries({ ...job, entries, isUnblocked: true });
+  }
   if (job.kind === "entries" || countAtomicRecords(job) < 2) return [{ ...job, heavy: "unbounded" }];
+  if (job.heavy !== "whole") return [{ ...job, heavy: "whole" }];
   // Offline clients halve their batches after this error type.
   const refusal = new InputError(
     "body-too-large",
@@ -52,7 +73,8 @@ function countAtomicRecords(job: Exclude<BatchJob, EntriesJob>): number {
 }
 
 /** The members of an atomic group wait in their partitions' buffers for the last one, so they still appear together. */
-function divideEntries({ entries, done }: EntriesJob): EntriesJob[] {
+function divideEntries(job: EntriesJob): EntriesJob[] {
+  const { entries, done } = job;
   const gaps = new Map<string, Received["gaps"][number]>();
   let failure: Error | undefined;
   let left = entries.length;
@@ -61,41 +83,81 @@ function divideEntries({ entries, done }: EntriesJob): EntriesJob[] {
     else for (const gap of result.gaps) gaps.set(`${gap.partition} ${gap.actor}`, gap);
     if (--left === 0) done(failure ?? { gaps: [...gaps.values()] });
   };
-  return entries.map((entry) => ({ kind: "entries", entries: [entry], heavy: "bounded", done: partDone }));
+  return entries.map((entry) => ({ ...job, entries: [entry], heavy: "bounded", done: partDone }));
 }
 
-function divideWrites({ requests, done }: WriteJob): WriteJob[] {
+function divideWrites(job: WriteJob, account: MemoryAccount): WriteJob[] {
+  const { requests, isBackground, done } = job;
   const results = new Array<Accepted | Error>(requests.length);
   const checks = { steps: 0 };
-  const decode = lastDecoded();
+  const kept = new KeptRows(account);
+  const keep = (result: Accepted): Accepted => (isBackground ? { ...result, row: EMPTY_ROW } : kept.add(result));
   let left = requests.length;
   return requests.map((request, at) => ({
-    kind: "write",
+    ...job,
     requests: [request],
-    isAtomic: false,
     heavy: "bounded",
     checks,
+    refusal: () => kept.refusal,
     done: (own) => {
-      for (const result of own) results[at] = result instanceof Error ? result : packed(result, decode);
-      if (--left === 0) done(results);
+      for (const result of own) results[at] = result instanceof Error ? result : keep(result);
+      if (--left > 0) return;
+      kept.release();
+      done(results);
     },
   }));
 }
 
-/** The results of a divided job would otherwise keep all its rows in memory. */
-function packed(result: Accepted, decode: (body: Uint8Array) => Row): Accepted {
-  const { row, entry, ...rest } = result;
-  const removesMany = entry !== null && "adds" in entry && entry.removes.length >= PACKED_CELLS_MIN;
-  if (row.cells.size < PACKED_CELLS_MIN && !removesMany) return result;
-  const body = encodeRow(row);
-  return {
-    ...rest,
-    entry: removesMany ? withPackedRemoves(entry) : entry,
-    isPacked: true,
-    get row(): Row {
-      return decode(body);
-    },
-  };
+/** The rows in the results of a divided job, which stay in memory until its last part has ended. */
+class KeptRows {
+  /** Set once the account has no room for more rows. */
+  refusal: Error | undefined;
+  readonly #claim: MemoryClaim;
+  readonly #decode = lastDecoded();
+  /** The records with a decoded row here. Their further rows share its values. */
+  readonly #decoded = new Set<string>();
+
+  constructor(account: MemoryAccount) {
+    this.#claim = account.claim("requests");
+  }
+
+  /** Returns the result to keep, in which a row of many values is encoded. */
+  add(result: Accepted): Accepted {
+    const { row, entry, ...rest } = result;
+    const removesMany = entry !== null && "adds" in entry && entry.removes.length >= PACKED_CELLS_MIN;
+    if (row.cells.size < PACKED_CELLS_MIN && !removesMany) {
+      const id = rowId(result.place);
+      if (!this.#decoded.has(id)) this.#count(rowBytesMax(row), entry);
+      this.#decoded.add(id);
+      return result;
+    }
+    const [body, decode] = [encodeRow(row), this.#decode];
+    this.#count(body.length, entry);
+    return {
+      ...rest,
+      entry: removesMany ? withPackedRemoves(entry) : entry,
+      isPacked: true,
+      get row(): Row {
+        return decode(body);
+      },
+    };
+  }
+
+  /** The request has already counted what it has written. */
+  #count(rowBytes: number, entry: Accepted["entry"]): void {
+    const writtenBytes = entry && "adds" in entry ? encodeEntry(entry).length : 0;
+    const bytes = this.#claim.bytes + Math.max(0, rowBytes - writtenBytes);
+    if (this.#claim.tryResize(bytes)) return;
+    this.#claim.resize(bytes);
+    this.refusal ??= new Unavailable(
+      "overloaded",
+      "this node has no memory for more of the records that this batch changes: send the remaining writes again",
+    );
+  }
+
+  release(): void {
+    this.#claim.release();
+  }
 }
 
 function withPackedRemoves(entry: Entry): Entry {

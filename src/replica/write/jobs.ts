@@ -1,5 +1,6 @@
 import type { Digest, Entry, Row, VersionVector } from "../../../crdt/index.ts";
 import type { ActorId } from "../../kernel/ids.ts";
+import type { MemoryPart } from "../../runtime/env/memory-account.ts";
 import type { Receipt } from "../idempotency/receipts.ts";
 import type { KeyLocation } from "../rows/row-ids.ts";
 import type { Program } from "../types/program.ts";
@@ -35,8 +36,11 @@ export interface Received {
 }
 
 /** Marks a job whose rows have not fitted into a transaction (heavy-jobs.ts). Such a job is planned by itself.
- *  `unbounded`: it can't be divided or refused, so it runs whatever its rows weigh. */
-type Heavy = "bounded" | "unbounded";
+ *
+ *  - `bounded`: like those of other jobs, its rows must fit into a step of the memory account.
+ *  - `whole`: it is atomic, so its rows may exceed a step. Their limit doesn't depend on the node's load.
+ *  - `unbounded`: it can't be divided or refused, so it runs whatever its rows weigh. */
+export type Heavy = "bounded" | "whole" | "unbounded";
 
 /** The jobs of the pipeline, which runs them in sequence. */
 export type Job =
@@ -45,17 +49,34 @@ export type Job =
       requests: readonly Write[];
       /** True if either all requests are applied, or none is. */
       isAtomic: boolean;
+      /** True if no client has asked for the writes. Their results need no rows then. */
+      isBackground?: boolean;
       heavy?: Heavy;
+      /** For a part of a divided job: why the remaining parts must not run. */
+      refusal?: () => Error | undefined;
       /** The steps that schema checks have taken so far. The parts of a divided job share it. */
       checks?: { steps: number };
       done: (results: (Accepted | Error)[]) => void;
     }
   | { kind: "program"; program: Program; heavy?: Heavy; done: (result: ProgramWrite[] | Error) => void }
-  | { kind: "entries"; entries: readonly Entry[]; heavy?: Heavy; done: (result: Received | Error) => void }
+  | {
+      kind: "entries";
+      entries: readonly Entry[];
+      heavy?: Heavy;
+      /** True if the entries that waited for these have become jobs of their own. */
+      isUnblocked?: boolean;
+      done: (result: Received | Error) => void;
+    }
   | { kind: "alone"; run: () => Promise<void>; failed: (error: Error) => void };
 
 /** Jobs that can share a transaction with others. */
 export type BatchJob = Exclude<Job, { kind: "alone" }>;
+
+/** The part of the memory account that gets the rows of these jobs. They are read together, so the first job decides. */
+export function partOf([job]: readonly BatchJob[]): MemoryPart {
+  if (job?.kind === "entries") return "replication";
+  return job?.kind === "write" && job.isBackground ? "background" : "requests";
+}
 
 // A batch this large commits in some ms at full speed; larger ones make each write wait longer, smaller ones pay the
 // fsync more often (some 200 rows keep a commit at 4 ms; an entry here is the work of several rows).

@@ -5,7 +5,9 @@ import { Histogram } from "../../kernel/histogram.ts";
 import type { ActorId, NodeId } from "../../kernel/ids.ts";
 import { sizesOf } from "../../kernel/memory-sizes.ts";
 import type { Env } from "../../runtime/env/env.ts";
-import type { Commit, LogRecord, RowKey, SavedSums, Store, StoreState } from "../../storage/store.ts";
+import type { MemoryPart } from "../../runtime/env/memory-account.ts";
+import { sumOfBodies } from "../../storage/byte-limit.ts";
+import type { Commit, LogRecord, RowKey, RowRead, SavedSums, Store, StoreState } from "../../storage/store.ts";
 import { commitOf, DiskFullError } from "../../storage/store.ts";
 import type { Receipt } from "../idempotency/receipts.ts";
 import { type DiskSpaceMonitor, diskFull } from "../limits/disk-space.ts";
@@ -14,6 +16,7 @@ import { LogTail } from "../rows/log-tail.ts";
 import type { Partition } from "../rows/partitions.ts";
 import type { KeyLocation } from "../rows/row-ids.ts";
 import { KeyLocator, rowId } from "../rows/row-ids.ts";
+import { stepWeight, whileHolding } from "../rows/row-steps.ts";
 import { VectorPacker } from "../rows/stored-vectors.ts";
 import { Stability, type StabilityOptions } from "../stability/stability.ts";
 import type { Program } from "../types/program.ts";
@@ -22,9 +25,10 @@ import type { ReplicaSet } from "../types/replica-set.ts";
 import { Traces } from "../types/traces.ts";
 import { Unavailable } from "../types/unavailable.ts";
 import type { ConflictChange } from "./conflict-tracker.ts";
+import { EarlyMemory } from "./early-memory.ts";
 import { GroupCommit } from "./group-commit.ts";
 import { RowsTooHeavy } from "./heavy-jobs.ts";
-import type { Accepted, ProgramWrite, Received } from "./jobs.ts";
+import type { Accepted, Heavy, ProgramWrite, Received } from "./jobs.ts";
 import { OwnActors } from "./own-actors.ts";
 import { PeerRequests } from "./peer-requests.ts";
 import { Planner } from "./planner.ts";
@@ -70,6 +74,10 @@ export interface Published {
 const SUMS_SAVE_CHANGES = 20_000;
 /** How many partitions' sums one commit saves. All at once would hold up the event loop for 100 ms. */
 export const SUMS_TOGETHER = 8;
+/** The first read for a transaction takes at most this part of a step. It reserves no memory, because nearly all rows
+ *  are small, and the reservations of many shards would keep requests out. */
+const FIRST_READ_SHARE = 1 / 16;
+
 /** The single writer of a node. It takes jobs in order (GroupCommit), reads the rows they touch, applies the jobs and
  *  commits everything in one transaction. Only then do the changes become visible (I1, I7). */
 export class Pipeline {
@@ -83,6 +91,7 @@ export class Pipeline {
   /** Null unless this node sends traces. */
   readonly traces: Traces | null;
   readonly packer: VectorPacker;
+  readonly early: EarlyMemory;
   /** Called for each receipt that a commit has stored. It is set only while this node serves snapshots. */
   onReceipt: ((place: KeyLocation, receipt: Receipt) => void) | null = null;
   #hlc: Hlc = HLC_ZERO;
@@ -100,6 +109,7 @@ export class Pipeline {
   constructor(options: PipelineOptions) {
     this.#options = options;
     this.packer = new VectorPacker();
+    this.early = new EarlyMemory(options.env.account);
     this.#locator = new KeyLocator(options);
     this.traces = options.env.spans ? new Traces(options.env.spans) : null;
     this.rows = new CommittedRowCache(options.store, options.limits, (key) => this.place(key), options.env);
@@ -112,8 +122,10 @@ export class Pipeline {
     this.watches = new Watches(options);
     this.planner = new Planner(options, this);
     this.#loop = new GroupCommit({
+      account: options.env.account,
       begin: (under) => this.#begin(under),
       plan: (batch, jobs) => this.planner.plan(batch, jobs),
+      withUnblocked: (job) => this.planner.withUnblocked(this.newBatch(), job),
       commit: (batch) => this.commit(batch, this.#actor.toSave()),
       soon: (call) => options.env.timers.soon(call),
       nowMs: () => options.env.clock.monotonicMs(),
@@ -159,7 +171,7 @@ export class Pipeline {
     this.#actor.renewAfter(startMs);
   }
 
-  /** Splits the writes of a background job into steps for `write`, which refuses more writes than the queue holds. A
+  /** Splits the writes of a background job into steps for `writeInBackground`, which refuses more writes than the queue holds. A
    *  step takes at most half of the queue, because clients need the rest. */
   *stepsOf<T extends Write>(writes: readonly T[], stepMax = Number.POSITIVE_INFINITY): Generator<T[], void> {
     const size = Math.max(1, Math.min(stepMax, Math.ceil(this.#options.limits.queuedWrites / 2)));
@@ -168,6 +180,15 @@ export class Pipeline {
 
   /** @param isAtomic either all requests are applied or none is; if none is, each result is the same refusal */
   write(requests: readonly Write[], isAtomic = false): Promise<(Accepted | Error)[]> {
+    return this.#write(requests, isAtomic, false);
+  }
+
+  /** Like `write`, for work that no client has asked for. The results keep no rows in memory. */
+  writeInBackground(requests: readonly Write[]): Promise<(Pick<Accepted, "entry"> | Error)[]> {
+    return this.#write(requests, false, true);
+  }
+
+  #write(requests: readonly Write[], isAtomic: boolean, isBackground: boolean): Promise<(Accepted | Error)[]> {
     return new Promise((resolve) => {
       this.#enqueue(requests.length);
       const done = (results: (Accepted | Error)[]): void => {
@@ -175,7 +196,7 @@ export class Pipeline {
         for (const result of results) if (!(result instanceof Error)) this.writes += 1;
         resolve(results);
       };
-      this.#loop.push({ kind: "write", requests, isAtomic, done });
+      this.#loop.push({ kind: "write", requests, isAtomic, isBackground, done });
     });
   }
 
@@ -230,6 +251,7 @@ export class Pipeline {
   /** Takes no more jobs, and refuses those that wait. */
   refuse(reason: string): void {
     this.rows.abandon();
+    this.early.stop();
     this.#loop.refuse(reason);
   }
 
@@ -278,9 +300,18 @@ export class Pipeline {
   /** Reads rows into a batch: as the batch below left them, else from the cache, else from the store. A damaged row
    *  counts as empty, and its leaf is reported. Entries of peers are still applied to it, because the vector could not
    *  rise otherwise. What was lost comes back when the leaf heals.
-   *  @param isBounded if the rows don't fit into memory, throw RowsTooHeavy and leave the batch as it was */
-  async readInto(batch: Transaction, keys: readonly RowKey[], isBounded: boolean): Promise<void> {
-    const weightMax = isBounded ? sizesOf(this.#options.env).rowsWeight : Number.POSITIVE_INFINITY;
+   *  If the rows don't fit into memory, this throws RowsTooHeavy, and leaves the batch as it was.
+   *  @param part counts the rows from the store until the batch is released */
+  async readInto(
+    batch: Transaction,
+    keys: readonly RowKey[],
+    part: MemoryPart,
+    heavy: Heavy | undefined,
+  ): Promise<void> {
+    const { store, env } = this.#options;
+    const step = stepWeight(env.account, part, sizesOf(env).rowsWeight);
+    const weightMax =
+      heavy === "unbounded" ? Number.POSITIVE_INFINITY : heavy === "whole" ? sizesOf(env).rowsWeight : step;
     const rowsBefore = batch.rows.size;
     let hasCached = false;
     const missing = new Map<string, KeyLocation>();
@@ -295,13 +326,31 @@ export class Pipeline {
     if (hasCached && batch.weight > weightMax) throw tooHeavy(batch, rowsBefore, weightMax);
     if (missing.size === 0) return;
     const wanted = [...missing];
-    const reads = await this.#options.store.readRows(wanted.map(([, place]) => place));
-    if (!fitWhenDecoded(reads, weightMax - batch.weight)) throw tooHeavy(batch, rowsBefore, weightMax);
+    const places = wanted.map(([, place]) => place);
+    let reads = await store.readRows(places, FIRST_READ_SHARE * step);
+    if (reads.length < places.length) reads = await this.#readRest(places, reads, weightMax - batch.weight, part);
+    const weightBefore = batch.weight;
+    if (reads.length < places.length || !fitWhenDecoded(reads, weightMax - weightBefore))
+      throw tooHeavy(batch, rowsBefore, weightMax);
     wanted.forEach(([id, place], i) => {
       const read = reads[i];
       if (read && read.body === null) this.#options.onDamage(place.partition, place.leaf);
       batch.addRow(id, place, read?.body ? decodeRow(read.body) : EMPTY_ROW, read?.body?.length ?? 0);
     });
+    if (batch.weight === weightBefore) return;
+    const claim = env.account.claim(part);
+    batch.claims.push(claim);
+    // Each row is also encoded again, for the commit.
+    claim.resize(batch.weight - weightBefore + sumOfBodies(reads));
+  }
+
+  /** Continues a read that has ended early, as far as all bodies fit into `maxBytes`. */
+  async #readRest(places: readonly KeyLocation[], first: Reads, maxBytes: number, part: MemoryPart): Promise<Reads> {
+    const { store, env } = this.#options;
+    const leftBytes = maxBytes - sumOfBodies(first);
+    if (leftBytes <= 0) return first;
+    const read = (): Promise<Reads> => store.readRows(places.slice(first.length), leftBytes);
+    return first.concat(await whileHolding(env.account, part, stepWeight(env.account, part, maxBytes), read));
   }
 
   /** Commits a batch together with `more`, then publishes it. May only run inside a job. */
@@ -324,6 +373,7 @@ export class Pipeline {
     this.runs.saved(settings);
     this.#hlc = batch.hlc;
     for (const [id, state] of batch.states) this.partition(id).state = state;
+    for (const [id, state] of batch.states) this.early.count(id, state);
     for (const record of parts.log) {
       const leaf = leafOf(record.slot, this.#options.layout);
       const { sums } = this.partition(record.partition);
@@ -457,6 +507,8 @@ export class Pipeline {
     return { sums: this.sumsToSave(inFull), ...(changedLeaves.length > 0 && { changedLeaves }) };
   }
 }
+
+type Reads = (RowRead | undefined)[];
 
 function tooHeavy(batch: Transaction, rowsBefore: number, weightMax: number): RowsTooHeavy {
   batch.keepRows(rowsBefore);

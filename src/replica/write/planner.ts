@@ -18,6 +18,7 @@ import type { ActorId, NodeId } from "../../kernel/ids.ts";
 import { startOfActor } from "../../kernel/ids.ts";
 import { stepsCounted, type Turns, turnsOf } from "../../runtime/async/counted-work.ts";
 import type { Env } from "../../runtime/env/env.ts";
+import type { MemoryPart } from "../../runtime/env/memory-account.ts";
 import type { RowKey, Store } from "../../storage/store.ts";
 import { expiryDotsOf } from "../expiry/expiry-filter.ts";
 import { resolveDuplicateCycles } from "../idempotency/duplicate-cycles.ts";
@@ -35,9 +36,18 @@ import { Unavailable } from "../types/unavailable.ts";
 import { repeatTrial, together } from "./atomic-writes.ts";
 import { budgetRefusal } from "./check-budget.ts";
 import { writeForClient } from "./client-write.ts";
+import { type EarlyMemory, entryWeight } from "./early-memory.ts";
 import { isIncrement } from "./folded-counters.ts";
 import { writeForGc } from "./gc-write.ts";
-import type { Accepted, BatchJob, Job, ProgramWrite, Received } from "./jobs.ts";
+import {
+  type Accepted,
+  type BatchJob,
+  type Heavy,
+  type Job,
+  type ProgramWrite,
+  partOf,
+  type Received,
+} from "./jobs.ts";
 import { type Author, writeOwn } from "./local-write.ts";
 import { writeForMigration } from "./migration-write.ts";
 import type { OwnActors } from "./own-actors.ts";
@@ -69,9 +79,10 @@ export interface PlannedRows {
   readonly stability: Stability;
   readonly watches: Watches;
   readonly traces: Traces | null;
+  readonly early: EarlyMemory;
   beginRunAfter(startMs: number): void;
   place(key: RowKey): KeyLocation;
-  readInto(batch: Transaction, keys: readonly RowKey[], isBounded: boolean): Promise<void>;
+  readInto(batch: Transaction, keys: readonly RowKey[], part: MemoryPart, heavy: Heavy | undefined): Promise<void>;
 }
 
 /** A job with entries of a peer, and the partition of each entry. */
@@ -80,6 +91,8 @@ interface Arrival {
   readonly placed: readonly { readonly entry: Entry; readonly partition: number }[];
   /** For the entries that were dropped because they follow a quarantined entry. */
   readonly gaps: Received["gaps"];
+  /** The entries that would have to wait, and for which there is no memory. */
+  readonly unbuffered: Set<Entry>;
   readonly done: (result: Received) => void;
 }
 
@@ -119,7 +132,7 @@ export class Planner {
     for (const job of jobs) if (job.kind === "write") for (const request of job.requests) requests.push(request);
     const keys: RowKey[] = [...requests, ...entries];
     for (const job of jobs) if (job.kind === "program") for (const key of job.program.keys) keys.push(key);
-    await this.#rows.readInto(batch, keys, jobs[0]?.heavy !== "unbounded");
+    await this.#rows.readInto(batch, keys, partOf(jobs), jobs[0]?.heavy);
     await this.#receipts.readInto(batch, requests, entries);
     const completions: (() => void)[] = [];
     for (const job of steps) {
@@ -191,7 +204,7 @@ export class Planner {
 
   #placed({ context }: Transaction, { entries, done }: Job & { kind: "entries" }): Arrival {
     const all = entries.map((entry) => ({ entry, partition: this.#rows.place(entry).partition }));
-    if (!this.#hasQuarantined) return { kind: "entries", placed: all, gaps: [], done };
+    if (!this.#hasQuarantined) return { kind: "entries", placed: all, gaps: [], unbuffered: new Set(), done };
     const gaps = new Map<string, Received["gaps"][number]>();
     const placed = all.filter(({ entry, partition }) => {
       const { actor } = entry;
@@ -199,11 +212,11 @@ export class Planner {
       if (from !== null) gaps.set(`${partition} ${actor}`, { partition, actor, from });
       return from === null;
     });
-    return { kind: "entries", placed, gaps: [...gaps.values()], done };
+    return { kind: "entries", placed, gaps: [...gaps.values()], unbuffered: new Set(), done };
   }
 
   /** The entries that will be applied: those from peers, and buffered entries that they unblock. This depends only on
-   *  the vectors. */
+   *  the vectors. Also decides which of the others are buffered. */
   #ready(batch: Transaction, jobs: readonly ((Job & { kind: "write" | "program" }) | Arrival)[]): readonly Entry[] {
     const ready: Entry[] = [];
     const states = new Map<number, PartitionState>();
@@ -218,10 +231,30 @@ export class Planner {
       ready.push(entry);
     };
     const partitions = { stateNow, state, apply };
+    let room: number | undefined;
     for (const job of jobs)
       if (job.kind === "entries")
-        for (const { entry, partition } of job.placed) receiveEntry(partitions, partition, entry);
+        for (const { entry, partition } of job.placed) {
+          // The members of a group can only wait in the buffer.
+          if (receiveEntry(partitions, partition, entry) !== "held" || entry.group) continue;
+          const { early } = state(partition);
+          if (early.at(-1) !== entry) continue; // it was buffered before
+          room = (room ?? this.#rows.early.room) - entryWeight(entry);
+          if (room >= 0) continue;
+          early.pop();
+          job.unbuffered.add(entry);
+        }
     return ready;
+  }
+
+  /** Takes the entries that wait for those of this job out of their buffers, so that they can be applied in several
+   *  transactions. Returns all of them, and the job's own, in the order in which they are applied.
+   *  @param batch an empty one, while no other is planned or committed */
+  withUnblocked(batch: Transaction, job: Job & { kind: "entries" }): Entry[] {
+    const ready = new Set(this.#ready(batch, [this.#placed(batch, job)]));
+    for (const { state } of batch.context.partitions)
+      state.early.splice(0, state.early.length, ...state.early.filter((entry) => !ready.has(entry)));
+    return [...ready.union(new Set(job.entries))];
   }
 
   /** Undoes this node's duplicates of requests from below feature level 3 (replica/old-formats/). */
@@ -344,7 +377,7 @@ export class Planner {
     return { actor: this.#rows.actor, stampOf, nowMs, mayCountFor, isStable };
   }
 
-  #receive(batch: Transaction, { placed, gaps, done }: Arrival): () => void {
+  #receive(batch: Transaction, { placed, gaps, unbuffered, done }: Arrival): () => void {
     const partitions: Partitions = {
       stateNow: (partition) => batch.stateNow(partition),
       state: (partition) => batch.state(partition),
@@ -359,6 +392,7 @@ export class Planner {
       },
     };
     const late = placed.filter(({ entry, partition }) => {
+      if (unbuffered.has(entry)) return true;
       const outcome = receiveEntry(partitions, partition, entry);
       return outcome === "held" || outcome === "dropped";
     });

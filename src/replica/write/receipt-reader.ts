@@ -6,6 +6,7 @@ import { RECEIPTS_MAX } from "../idempotency/duplicate-cycles.ts";
 import { keysOfDuplicates, keysOfRequest, type Receipt, readReceipt, receiptBuckets } from "../idempotency/receipts.ts";
 import { OldReceiptProbe, oldBuckets } from "../old-formats/old-receipts.ts";
 import { auxPrefix } from "../rows/aux-rows.ts";
+import { readAllRows } from "../rows/row-steps.ts";
 import type { Write } from "../types/records.ts";
 import type { Transaction, WorkingRow } from "./transaction.ts";
 
@@ -44,7 +45,7 @@ export class ReceiptReader {
         wanted.push({ record, keys: keysOfDuplicates(record, toHex(record.request.id), nowMs, hasOld) });
     const sought: RowKey[] = [];
     for (const { keys } of wanted) for (const key of keys) sought.push(key);
-    const rows = await this.#store.readRows(sought);
+    const rows = await readAllRows(this.#store, sought);
     let at = 0;
     for (const { record, keys } of wanted) {
       let known: Receipt | null = null;

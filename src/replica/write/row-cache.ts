@@ -57,7 +57,7 @@ export class CommittedRowCache {
     if (cached) return cached.row;
     const token = this.#reading.get(id) ?? Symbol(id);
     this.#reading.set(id, token);
-    const [read] = await this.#store.readRows([this.#placeOf(key)]);
+    const [read] = await this.#store.readRows([this.#placeOf(key)], 1);
     if (read?.body && read.body.length > LARGE_CELLS) await this.#turnToDecode(read.body);
     await this.#publishing.settled(id);
     if (read && read.body === null) {

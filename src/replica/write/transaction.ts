@@ -37,6 +37,7 @@ import type { Policies } from "../../core/conflicts/policy.ts";
 import { present } from "../../kernel/assert.ts";
 import type { Sha256 } from "../../kernel/hashing.ts";
 import type { Limits } from "../../runtime/config/types.ts";
+import type { MemoryClaim } from "../../runtime/env/memory-account.ts";
 import type { Commit, LogRecord, RowKey } from "../../storage/store.ts";
 import { mergeRows } from "../escrow/merge-index.ts";
 import type { ExpiryFilter } from "../expiry/expiry-filter.ts";
@@ -142,6 +143,8 @@ export class Transaction {
   /** How many buffer slots the entries take on nodes where they have to wait. */
   places = 0;
   #weight = 0;
+  /** The memory of the rows that were read from the store for it. */
+  readonly claims: MemoryClaim[] = [];
   /** By partition: the group of new entries, while writes that belong together are applied. */
   #groups: ReadonlyMap<number, Group> | null = null;
   hlc: Hlc;
@@ -170,6 +173,11 @@ export class Transaction {
   /** What its rows and those of the batch below weighed when they were read. */
   get weight(): number {
     return this.#weight + (this.#under ? this.#under.#weight : 0);
+  }
+
+  /** To be called when the batch is committed, or abandoned. */
+  release(): void {
+    for (const claim of this.claims) claim.release();
   }
 
   /** Drops all rows but the first `count`. They must be unchanged. */

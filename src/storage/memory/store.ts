@@ -2,12 +2,14 @@ import { assert, type InternalError } from "../../kernel/assert.ts";
 import { copyBytes } from "../../kernel/bytes.ts";
 import { isMarkKey } from "../../kernel/device-mark-keys.ts";
 import type { ActorId } from "../../kernel/ids.ts";
+import { bodyBytes, readWithin } from "../byte-limit.ts";
 import { checkCommit, type HighWater, nameOfKey } from "../check-commit.ts";
 import { compareRowKeys, compareSlots, compareUtf8 } from "../key-order.ts";
 import { Mutex } from "../mutex.ts";
 import type {
   Commit,
   ConflictRange,
+  JournalFilter,
   JournalRecord,
   KeyRange,
   Listing,
@@ -235,12 +237,13 @@ export class MemoryStore implements Store {
     if (entry.row.conflict) this.#inConflict.remove(entry);
   }
 
-  async readRows(keys: readonly RowKey[]): Promise<(RowRead | undefined)[]> {
+  async readRows(keys: readonly RowKey[], maxBytes: number): Promise<(RowRead | undefined)[]> {
     this.#throwIfClosed();
-    return keys.map((key) => {
+    const read = (key: RowKey): RowRead | undefined => {
       const entry = this.#entries.get(nameOfKey(key));
       return entry && readOf(entry);
-    });
+    };
+    return readWithin(keys, maxBytes, read, bodyBytes);
   }
 
   async scanKeys({ bucket, prefix, after, limit, maxBytes }: KeyRange): Promise<RowRead[]> {
@@ -357,12 +360,12 @@ export class MemoryStore implements Store {
     };
   }
 
-  async readJournal(filter: { key?: RowKey; beforeSeq?: number; limit: number }): Promise<JournalRecord[]> {
+  async readJournal(filter: JournalFilter, maxBytes: number): Promise<JournalRecord[]> {
     this.#throwIfClosed();
     const { key, beforeSeq = Number.POSITIVE_INFINITY, limit } = filter;
     const name = key && nameOfKey(key);
     const matches = this.#journal.filter((record) => record.seq < beforeSeq && (!name || nameOfKey(record) === name));
-    return matches.reverse().slice(0, limit);
+    return readWithin(matches.reverse().slice(0, limit), maxBytes, (record) => record, sizeOf);
   }
 
   /** Takes snapshots and applies commits in the order of the calls, as the SQLite store does. */

@@ -1,9 +1,10 @@
 import { InputError } from "../../kernel/assert.ts";
+import { bodyBytes, readWithin } from "../byte-limit.ts";
 import { closeAll } from "../close-all.ts";
 import type { RowRead, SoughtKey } from "../store.ts";
 import { storeClosed } from "../store-errors.ts";
 import type { Connection } from "./connection.ts";
-import { readRows } from "./reads.ts";
+import { type RowOrSize, readRows, readSmallRows } from "./reads.ts";
 
 // A pool of read connections, with batching of point reads.
 
@@ -12,9 +13,12 @@ import { readRows } from "./reads.ts";
 const WAITING_READS_MAX = 10_000;
 // Keys per statement. More: a larger result in memory at once; fewer: less gain from batching.
 const BATCH_KEYS_MAX = 256;
+// The same in bytes of rows, if several requests share a statement.
+const BATCH_BYTES_MAX = 4 * 2 ** 20;
 
 interface RowRequest {
   readonly keys: readonly SoughtKey[];
+  readonly maxBytes: number;
   readonly resolve: (rows: (RowRead | undefined)[]) => void;
   readonly reject: (error: unknown) => void;
 }
@@ -60,10 +64,11 @@ export class Readers {
     });
   }
 
-  readRows(keys: readonly SoughtKey[]): Promise<(RowRead | undefined)[]> {
+  /** The limit works as in `Store.readRows`. */
+  readRows(keys: readonly SoughtKey[], maxBytes: number): Promise<(RowRead | undefined)[]> {
     return new Promise((resolve, reject) => {
       if (this.#rowRequests.length >= WAITING_READS_MAX) throw tooManyReads();
-      this.#rowRequests.push({ keys, resolve, reject });
+      this.#rowRequests.push({ keys, maxBytes, resolve, reject });
       // The first request acquires a connection for itself and for all requests that arrive while it waits.
       if (this.#rowRequests.length > 1) return;
       this.run((connection) => this.#readBatches(connection)).catch((error: unknown) => {
@@ -106,15 +111,7 @@ export class Readers {
     while (this.#rowRequests.length > 0) {
       const requests = this.#takeRequests();
       try {
-        const rows = await readRows(
-          connection,
-          requests.flatMap((request) => request.keys),
-        );
-        let at = 0;
-        for (const { keys, resolve } of requests) {
-          resolve(rows.slice(at, at + keys.length));
-          at += keys.length;
-        }
+        await readBatch(connection, requests);
       } catch (error) {
         for (const { reject } of requests) reject(error);
       }
@@ -131,6 +128,51 @@ export class Readers {
     }
     return this.#rowRequests.splice(0, count);
   }
+}
+
+/** A request whose result still has the sizes of large rows in their place. */
+interface Unfinished {
+  readonly request: RowRequest;
+  readonly rows: RowOrSize[];
+}
+
+/** The first statement reads each row that is within its key's share of the limits, which nearly all are. Of larger rows it returns
+ *  the sizes. These tell where each result ends, so further statements read only the large rows that are returned. */
+async function readBatch(connection: Connection, requests: readonly RowRequest[]): Promise<void> {
+  const keys = requests.flatMap((request) => request.keys);
+  let share = requests.length > 1 ? BATCH_BYTES_MAX / keys.length : Number.POSITIVE_INFINITY;
+  for (const { keys: own, maxBytes } of requests) if (own.length > 1) share = Math.min(share, maxBytes / own.length);
+  const found = await readSmallRows(connection, keys, share);
+  let unfinished: Unfinished[] = [];
+  let [first, bytes] = [0, 0];
+  for (const request of requests) {
+    const rows = readWithin(request.keys, request.maxBytes, (_, at) => found[first + at], bytesOf);
+    first += request.keys.length;
+    if (areRead(rows)) request.resolve(rows);
+    else {
+      unfinished.push({ request, rows });
+      for (const row of rows) bytes += bytesOf(row);
+      if (bytes < BATCH_BYTES_MAX) continue;
+      await finish(connection, unfinished);
+      [unfinished, bytes] = [[], 0];
+    }
+  }
+  if (unfinished.length > 0) await finish(connection, unfinished);
+}
+
+async function finish(connection: Connection, unfinished: readonly Unfinished[]): Promise<void> {
+  const keys = unfinished.flatMap(({ request, rows }) => request.keys.filter((_, at) => typeof rows[at] === "number"));
+  const large = (await readRows(connection, keys)).values();
+  for (const { request, rows } of unfinished)
+    request.resolve(rows.map((row) => (typeof row === "number" ? large.next().value : row)));
+}
+
+function areRead(rows: RowOrSize[]): rows is (RowRead | undefined)[] {
+  return rows.every((row) => typeof row !== "number");
+}
+
+function bytesOf(row: RowOrSize): number {
+  return typeof row === "number" ? row : bodyBytes(row);
 }
 
 function tooManyReads(): InputError {

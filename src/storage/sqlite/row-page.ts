@@ -30,13 +30,17 @@ const HEAD_NUMBERS = 5;
  *  Damage can give a column any type. `printf` and `concat` accept all types, so a damaged row doesn't shift the others. */
 export function pageSql({ from, order, extra }: PageRange): string {
   const sizes = `SELECT length(r.key) + length(r.sealed) - ${CHECKSUM_BYTES} AS size ${from} ORDER BY ${order} LIMIT ?1`;
-  const fitting = `SELECT max(1, count(*)) FROM (SELECT sum(size) OVER (ROWS UNBOUNDED PRECEDING) AS total FROM (${sizes}))
-    WHERE total <= ?2`;
   return `SELECT ${extra ? `${extra.ofPage},` : ""}
       group_concat(printf('%d,%d,%d,%d,%d', slot, conflict, octet_length(bucket), octet_length(key), octet_length(sealed))) AS heads,
       CAST(group_concat(concat(bucket, key, sealed), '') AS BLOB) AS bytes
     FROM (SELECT ${extra ? `${extra.ofRow},` : ""} r.bucket, r.key, r.slot, r.conflict, r.sealed ${from} ORDER BY ${order}
-      LIMIT CASE WHEN (SELECT total(size) FROM (${sizes})) <= ?2 THEN ?1 ELSE (${fitting}) END)`;
+      LIMIT CASE WHEN (SELECT total(size) FROM (${sizes})) <= ?2 THEN ?1 ELSE (${countFittingSql(sizes)}) END)`;
+}
+
+/** A query for how many of the first rows of `sizes`, which has a column `size`, fit into ?2 bytes together. It gives 1 at least. */
+export function countFittingSql(sizes: string): string {
+  return `SELECT max(1, count(*)) FROM (SELECT sum(size) OVER (ROWS UNBOUNDED PRECEDING) AS total FROM (${sizes}))
+    WHERE total <= ?2`;
 }
 
 /** The bodies are views of the page's bytes. */

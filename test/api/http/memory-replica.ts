@@ -386,9 +386,13 @@ export class MemoryReplica implements ReplicaApi {
     return found && { bucket: found.bucket, key: found.key, ...this.#readOf(found) };
   }
 
-  async journal({ key, beforeSeq = Infinity, limit }: Parameters<ReplicaApi["journal"]>[0]): Promise<JournalRecord[]> {
+  async *journal({
+    key,
+    beforeSeq = Infinity,
+    limit,
+  }: Parameters<ReplicaApi["journal"]>[0]): AsyncGenerator<JournalRecord> {
     await Promise.resolve();
-    return this.#journal
+    yield* this.#journal
       .filter((record) => !key || (record.bucket === key.bucket && record.key === key.key))
       .filter(({ seq }) => seq < beforeSeq)
       .slice(0, limit);

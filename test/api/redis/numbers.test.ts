@@ -245,7 +245,7 @@ it("a start removes the clash that an earlier release has indexed for such a num
     await concurrently(c, ["eu", "INCRBY a 7; INCR clash"], ["us", "SET a 100; SADD clash x"]);
     await c.stop("eu");
     const store = new MemoryStore({ image: present(c.image("eu"), "eu has run") });
-    const rows = (await store.readRows([{ bucket: "redis", key: "a" }])).flatMap((row) =>
+    const rows = (await store.readRows([{ bucket: "redis", key: "a" }], Infinity)).flatMap((row) =>
       row ? { ...row, conflict: true } : [],
     );
     const opening = { openedMs: 1, regions: ["eu", "us"], tags: ["type:counter", "type:map"] };

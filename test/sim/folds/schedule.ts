@@ -95,7 +95,7 @@ class Schedule {
   }
 
   async #stored(node: string, { key }: Twin): Promise<Row> {
-    const [read] = await this.#member(node).store.readRows([{ bucket: "test", key }]);
+    const [read] = await this.#member(node).store.readRows([{ bucket: "test", key }], Infinity);
     return read?.body ? decodeRow(read.body) : EMPTY_ROW;
   }
 

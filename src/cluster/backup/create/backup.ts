@@ -6,10 +6,12 @@ import type { ActorId } from "../../../kernel/ids.ts";
 import { sizesOf } from "../../../kernel/memory-sizes.ts";
 import { Unavailable } from "../../../replica/api.ts";
 import { writtenMsOf } from "../../../replica/encryption/envelope.ts";
+import { stepWeight, whileHolding } from "../../../replica/rows/row-steps.ts";
 import type { RawData, RawRows, RawSnapshot } from "../../../replica/snapshot/raw-data.ts";
 import { nextTurn, sleep } from "../../../runtime/async/sleep.ts";
 import { pollUntil } from "../../../runtime/async/timeout.ts";
 import type { Env } from "../../../runtime/env/env.ts";
+import { sumOfBodies } from "../../../storage/byte-limit.ts";
 import type { Archive } from "../archive/archive.ts";
 import { type Control, encodeControl } from "../archive/contents.ts";
 import type { BackedUpPartition, BackedUpRuns, BackupFile, Manifest, StoredManifest } from "../archive/manifest.ts";
@@ -58,7 +60,7 @@ export interface BackupOptions {
   readonly data: RawData;
   readonly layout: Layout;
   readonly archive: Archive;
-  readonly env: Pick<Env, "clock" | "timers" | "log" | "memory">;
+  readonly env: Pick<Env, "clock" | "timers" | "log" | "memory" | "account">;
   /** The newest backup, which this backup continues; null if there is none. */
   readonly before: WithTable<StoredManifest> | null;
   /** Why this backup must be a full one: `before` builds on a damaged file, or on a chunk whose bytes have changed, or a
@@ -93,7 +95,8 @@ class LogTruncated extends Error {}
 export async function makeBackup(options: BackupOptions): Promise<StoredManifest> {
   for (let triesLeft = TRIES - 1; ; triesLeft--)
     try {
-      return await new Backup(options).make();
+      // What was read, and its encoding for a file.
+      return await whileHolding(options.env.account, "background", 2 * READ_BYTES, () => new Backup(options).make());
     } catch (error) {
       if (!(error instanceof LogTruncated)) throw error;
       if (triesLeft === 0)
@@ -253,7 +256,7 @@ class Backup {
     const vectorOf = (id: number): Uint8Array => present(vectors.get(id), "a copy has rows of its partitions only");
     const empty = new Set(vectors.keys());
     for (;;) {
-      const rows = await snapshot.next(READ_BYTES);
+      const rows = await snapshot.next(this.#readBytes);
       if (rows.length === 0) break;
       for (const id of await this.#files.addRows(rows, vectorOf)) empty.delete(id);
       this.#objects?.addRows(rows);
@@ -270,7 +273,7 @@ class Backup {
 
   async #addLogOf(partition: number, { actor, from, to }: { actor: ActorId; from: number; to: number }): Promise<void> {
     for (let have = from; have < to;) {
-      const records = await this.#options.data.readLogOf(partition, actor, have + 1, READ_ENTRIES, READ_BYTES);
+      const records = await this.#options.data.readLogOf(partition, actor, have + 1, READ_ENTRIES, this.#readBytes);
       if (records.length === 0) throw new LogTruncated();
       for (const { first, last, body } of records) {
         if (first > have + 1) throw new LogTruncated();
@@ -284,13 +287,17 @@ class Backup {
     }
   }
 
+  get #readBytes(): number {
+    return stepWeight(this.#options.env.account, "background", READ_BYTES);
+  }
+
   /** Yields to clients, and aborts the backup if the node is stopping. */
   async #step(read: readonly { readonly body: Uint8Array }[]): Promise<void> {
     this.#options.progress.storedBytes = this.#files.files.reduce(
       (sum, { sizeBytes }) => sum + sizeBytes,
       this.#otherBytes,
     );
-    await this.#throttle.after(read.reduce((sum, { body }) => sum + body.length, 0));
+    await this.#throttle.after(sumOfBodies(read));
     if (this.#options.isOver()) throw new Unavailable("stopping", "this node is shutting down");
   }
 }

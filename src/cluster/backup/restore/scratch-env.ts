@@ -39,7 +39,7 @@ function encrypting(store: Store, encrypt: Change, decrypt: Change): Store {
         deletions: commit.deletions.map(encrypted),
         journal: commit.journal.map(encrypted),
       }),
-    readRows: async (keys) => (await store.readRows(keys)).map((row) => row && decrypted(row)),
+    readRows: async (keys, maxBytes) => (await store.readRows(keys, maxBytes)).map((row) => row && decrypted(row)),
     scanKeys: async (range) => (await store.scanKeys(range)).map(decrypted),
     pageSlots: async (...range) => {
       const page = await store.pageSlots(...range);
@@ -52,7 +52,7 @@ function encrypting(store: Store, encrypt: Change, decrypt: Change): Store {
     readLog: async (...range) => (await store.readLog(...range)).map(decrypted),
     readLogOf: async (...range) => (await store.readLogOf(...range)).map(decrypted),
     readDeletion: async (key) => decrypted({ body: (await store.readDeletion(key)) ?? null }).body ?? undefined,
-    readJournal: async (filter) => (await store.readJournal(filter)).map(decrypted),
+    readJournal: async (...page) => (await store.readJournal(...page)).map(decrypted),
     openSnapshot: async (...slots) => {
       const snapshot = await store.openSnapshot(...slots);
       return overriding(snapshot, { read: async (...range) => (await snapshot.read(...range)).map(decrypted) });

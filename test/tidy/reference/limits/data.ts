@@ -114,10 +114,12 @@ memory minus 32 MiB.`,
 Long field names count again for each value below them. To import a larger record from an export, give the node more memory. While other requests fill the
 memory, a batch may return 503 \`overloaded\` for single gets, and omit the new values of its operations.
 
-A stored set or map takes about ${count(cellWeight.CELL_BYTES)} bytes of memory for each value. If the records of a plain batch don't fit into ${percent(shareOfHeap("rowsWeight"))} of the heap, the node writes them in several
-transactions. A page of a listing ends early for the same reason. Give all nodes the same heap: each replica must load the records of an atomic batch together.
+A stored set or map takes about ${count(cellWeight.CELL_BYTES)} bytes of memory for each value. If the records of a plain batch don't fit into the free memory, the node writes them in several
+transactions. If the changed records don't fit either, the remaining items get 503 \`overloaded\`. A page of a listing ends early if its records are large. Give all
+nodes the same heap: each replica must load the records of an atomic batch together.
 
-No such limit applies to a single record, or to the records that a replica loads together when it is repaired or catches up.`,
+Expiry, catching up, repair, moves and garbage collection load records in steps that fit into the free memory. The smallest step is one record. For repair and
+snapshots, it is the records of one leaf, of which a replica has 65,536.`,
   },
   {
     heading: "Expiring records",
