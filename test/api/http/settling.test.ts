@@ -269,7 +269,7 @@ describe("undo", () => {
     expect(await slugOf(await eu.call("POST", `/v1/conflicts/${id}/undo`, json({})))).toBe("unknown");
     await eu.json("POST", `/v1/conflicts/${id}/resolve`, { value: "settled" });
     exchange(eu, us);
-    us.replica.journal = async () => [];
+    us.replica.journal = async function* () {};
     expect(await slugOf(await us.call("POST", `/v1/conflicts/${id}/undo`, json({})))).toBe("unknown");
     us.others.read = (request) => eu.app.read(request);
     expect(await us.json("POST", `/v1/conflicts/${id}/undo`, {})).toMatchObject({ values: 2, place: "instead" });

@@ -89,7 +89,7 @@ describe("conflicts in a home of two regions that were cut off from each other f
       const shard = runningAt(c, "ap1").placement.shardOf({ bucket: "b", key: "k" });
       const replicaAt = (node: string) => present(heldAt(c, node, shard), "it is a holder").replica;
       // As if eu1 had received the resolution before the values.
-      vi.spyOn(replicaAt("eu1"), "journal").mockResolvedValue([]);
+      vi.spyOn(replicaAt("eu1"), "journal").mockImplementation(async function* () {});
       vi.spyOn(replicaAt("us1"), "degradation", "get").mockReturnValue("disk-slow");
       expect(await read(c, `/v1/conflicts/${id}/settled`)).toMatchObject({ id, values: 2 });
       const undone = await sendJson(c, "ap1", "POST", `/v1/conflicts/${id}/undo`, {});
