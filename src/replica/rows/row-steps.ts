@@ -9,7 +9,7 @@ import { decodedWeight } from "./cell-weight.ts";
 // about memory: 200 keys of 30 bytes may name 800 MiB of records.
 
 /** The most memory of one step. More: fewer commits for large records; less: clients' writes wait less behind a step. */
-export const STEP_WEIGHT: number = 8 * 2 ** 20;
+const STEP_WEIGHT = 8 * 2 ** 20;
 /** A step may take this much of a full account. Otherwise each small record would cost a read and a commit. */
 const STEP_WEIGHT_MIN = 2 ** 18;
 
@@ -77,7 +77,7 @@ export async function* rowSteps<Key extends SoughtKey>(
 }
 
 /** A row as it was read, and its decoded form. */
-export function weightOfRead(read: RowRead | undefined): number {
+function weightOfRead(read: RowRead | undefined): number {
   if (!read?.body) return 0;
   return read.body.length + (isAuxRow(read) ? read.body.length : decodedWeight(read.body));
 }
