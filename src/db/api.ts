@@ -67,7 +67,7 @@ export {
 } from "./records/update.ts";
 export { recordSiblings, recordView } from "./records/views.ts";
 export type { Write } from "./records/write.ts";
-export type { RequestBudget } from "./request-budget.ts";
+export { NoMemory, type RequestBudget } from "./request-budget.ts";
 export { WEIGHTS } from "./request-limits.ts";
 export { onLeaving } from "./router/bucket-home.ts";
 export { serveFollowers } from "./router/followers.ts";
@@ -124,6 +124,7 @@ export {
   seesProgress,
   type TableStatus,
 } from "./sql/api.ts";
+export { ResultMemory, sizeOfRows, sizeOfValues } from "./sql/result-memory.ts";
 export { etag, listsAllValues, matchesView, parseTags, type ViewName, whyTooWeak } from "./tokens/etag.ts";
 export { stamped, stampOf } from "./tokens/follower-sessions.ts";
 export { joinSeen } from "./tokens/join-seen.ts";

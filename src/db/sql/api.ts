@@ -61,7 +61,7 @@ export type LiveEvent =
 
 export interface LiveQuery {
   /** Waits until the result differs from the last one that was sent, however often it changed meanwhile. Returns null after
-   *  `end`. Rejects as `run` does; the query is then over. */
+   *  `end`. Rejects as `run` does; the query is then over. An event counts in the node's memory until the next call. */
   next(): Promise<LiveEvent | null>;
   end(): void;
 }
@@ -117,7 +117,7 @@ export interface QueriesApi {
   statuses(reads: Reads): Promise<readonly TableStatus[]>;
   /** Runs a statement. Rejects with InputError: `bad-sql`, `bad-params`, `table-building`, `query-too-long`, `too-many-rows`,
    *  `too-heavy`, `too-many-queries`, `no-queries`, `catching-up`, `staleness-not-met`; with homes also `apart`, `lives-elsewhere`,
-   *  `table-waits`, `no-keeper`. */
+   *  `table-waits`, `no-keeper`. Rejects with NoMemory. A caller that keeps the rows must count them (result-memory.ts). */
   run(query: Query): Promise<QueryResult>;
   /** Starts a live query. Rejects as `run` does if it can't begin. */
   subscribe(query: Query): Promise<LiveQuery>;

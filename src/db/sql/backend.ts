@@ -102,7 +102,8 @@ export interface EngineQuery {
 export interface Engine {
   run(ask: EngineQuery): Promise<QueryResult>;
   /** Runs a statement of a live query.
-   *  @param live the query's number: the engine remembers the last result under it, and returns only the differences */
+   *  @param live the query's number: the engine remembers the last result under it, and returns only the differences. After
+   *  NoMemory, the number must be forgotten */
   follow(ask: EngineQuery, live: number): Promise<Followed>;
   forget(live: number): void;
   /** Called with the name of a table whose file turned out to be damaged. */

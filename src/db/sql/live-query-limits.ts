@@ -1,6 +1,8 @@
 import type { AgreedTable } from "../../core/metadata/tables.ts";
 import { InputError } from "../../kernel/assert.ts";
+import type { MemoryAccount } from "../../runtime/env/memory-account.ts";
 import type { Query } from "./api.ts";
+import { ResultMemory, sizeOfValues } from "./result-memory.ts";
 import { sees } from "./row-security.ts";
 import { readStatement } from "./statement.ts";
 
@@ -11,18 +13,25 @@ import { readStatement } from "./statement.ts";
 export const LIVE_MAX = 100;
 /** Subscriptions of callers who may read only some keys. Each one runs again only when such a key changes. */
 export const LIVE_OF_KEYS_MAX = 10_000;
+/** What a subscription takes besides its statement and its rows. */
+const LIVE_BYTES = 1_024;
 
 /** Counts a node's live queries. The two kinds have separate limits, so that end users can't crowd out operators. */
 export class LiveQueryLimits {
   readonly #ofBuckets = { count: 0, max: LIVE_MAX, what: "live queries over whole buckets" };
   readonly #ofKeys = { count: 0, max: LIVE_OF_KEYS_MAX, what: "live queries over some keys" };
+  readonly #account: MemoryAccount;
+
+  constructor(account: MemoryAccount) {
+    this.#account = account;
+  }
 
   /** True if one change may wake more queries than one turn of the event loop should. */
   get isCrowded(): boolean {
     return this.#ofKeys.count > LIVE_MAX;
   }
 
-  /** Counts a query until the returned function is called. Throws InputError `too-many-streams`, `bad-sql`, `bad-params`. */
+  /** Counts a query until the returned function is called. Throws NoMemory, and InputError `too-many-streams`, `bad-sql`, `bad-params`. */
   take({ sql, params, reads }: Query, tables: readonly AgreedTable[]): () => void {
     const { words } = readStatement(sql, params);
     const seen = tables.filter((table) => sees(reads, table));
@@ -32,8 +41,11 @@ export class LiveQueryLimits {
     const kind = isOfKeys && tables.length > 0 ? this.#ofKeys : this.#ofBuckets;
     if (kind.count >= kind.max)
       throw new InputError("too-many-streams", `this node serves at most ${kind.max} ${kind.what}`);
+    const memory = new ResultMemory(this.#account, "live-queries");
+    memory.resize(LIVE_BYTES + sizeOfValues([sql, ...params]));
     kind.count += 1;
     return () => {
+      memory.release();
       kind.count -= 1;
     };
   }

@@ -25,6 +25,7 @@ import { Tables, type TablesParts } from "./tables.ts";
 // Runs statements and live queries on the local materialized tables.
 
 export interface QueriesParts extends TablesParts {
+  readonly env: TablesParts["env"] & Pick<Env, "account">;
   readonly engine: Engine | null;
 }
 
@@ -42,7 +43,7 @@ export class Queries {
   readonly #engine: Engine | null;
   readonly #env: Pick<Env, "clock" | "timers">;
   readonly #readiness: ReplicaApi["readiness"];
-  readonly #limits = new LiveQueryLimits();
+  readonly #limits: LiveQueryLimits;
   readonly #turns = new Semaphore(CONCURRENT_RERUNS);
   readonly #pace: Pace;
   #lastLive = 0;
@@ -51,6 +52,7 @@ export class Queries {
     this.#tables = new Tables(parts);
     this.#engine = engine;
     this.#env = parts.env;
+    this.#limits = new LiveQueryLimits(parts.env.account);
     this.#pace = new Pace(parts.env);
     this.#readiness = parts.replica.readiness;
     if (engine) engine.onDamage = (table) => this.#tables.damaged(table);

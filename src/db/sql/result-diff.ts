@@ -1,3 +1,4 @@
+import { fromUtf8, utf8 } from "../../kernel/bytes.ts";
 import type { ResultColumn, RowChange, SqlValue } from "./api.ts";
 
 // Diffs successive results of a live query, so that its reader gets only the rows that changed.
@@ -34,6 +35,20 @@ export function nameRows(
 
 function textOf(values: readonly SqlValue[]): string {
   return JSON.stringify(values, (_, value: unknown) => (typeof value === "bigint" ? String(value) : value));
+}
+
+/** The form in which the rows are kept until the next run. Objects would take several times as much memory.
+ *  Ids and fingerprints must have no white space. */
+export function packRows(rows: readonly SentRow[]): Uint8Array {
+  return utf8(rows.map(({ id, fingerprint }) => `${id} ${fingerprint}\n`).join(""));
+}
+
+export function unpackRows(packed: Uint8Array): SentRow[] {
+  const lines = fromUtf8(packed).split("\n").slice(0, -1);
+  return lines.map((line) => {
+    const [id = "", fingerprint = ""] = line.split(" ");
+    return { id, fingerprint };
+  });
 }
 
 /** The changes that turn one result into the other (see RowChange). */

@@ -4,17 +4,15 @@ import {
   BOUND_MS,
   type Context,
   check,
-  type LiveEvent,
   type LiveQuery,
   mustBeReadable,
   parseJson,
   problemOf,
   type Query,
   type QueryResult,
+  ResultMemory,
   type SqlValue,
-  toBase64,
-  toJson,
-  type View,
+  sizeOfRows,
 } from "../../../db/api.ts";
 import { InputError } from "../../../kernel/assert.ts";
 import { fromUtf8, utf8 } from "../../../kernel/bytes.ts";
@@ -22,13 +20,14 @@ import { nextTurn } from "../../../runtime/async/sleep.ts";
 import { withTimeout } from "../../../runtime/async/timeout.ts";
 import { checkType, readJsonBytes } from "../../listener/body.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";
+import { heldBody } from "../../listener/stalled-clients.ts";
 import { type Api, addLate, baseHeaders } from "../handler/api.ts";
 import { eventStream, eventText, HEARTBEAT_MS } from "../handler/sse.ts";
 import { BOUND_PARAMETERS, contextOf } from "../request/context.ts";
+import { eventOf, jsonOf, linesOf, type Piece, piecesOf } from "./result-text.ts";
 
 const BODY = { bytes: 2 ** 20, slug: "body-too-large", setting: "of this call" } as const;
 const NO_SCALAR = "a parameter is a text, a number, a boolean or null: give each element of a list its own ?";
-const PART_ROWS = 500;
 const NDJSON = "application/x-ndjson";
 
 export const QUERY_PARAMETERS: readonly string[] = ["live", ...BOUND_PARAMETERS, "timeoutMs"];
@@ -62,7 +61,7 @@ export async function postQuery(api: Api, call: HttpRequest): Promise<Response> 
   const result = await queries.run(query);
   const headers = { ...baseHeaders(api, call), "content-type": isLines ? NDJSON : "application/json" };
   addLate(headers, result.late);
-  return new Response(inParts(api, isLines ? linesOf(result) : jsonOf(result)), { headers });
+  return new Response(resultBody(api, result, isLines ? linesOf : jsonOf), { headers });
 }
 
 function bodyOf(call: HttpRequest): Promise<Uint8Array> {
@@ -97,95 +96,55 @@ function boundOf({ bound, timeoutMs }: Context, isLive: boolean): Query["bound"]
   return bound && { ...bound, timeoutMs: timeoutMs ?? BOUND_MS };
 }
 
-/** Writes a large response in parts, so that other requests are served in between. */
-function inParts({ env }: Api, parts: Iterator<string>): ReadableStream<Uint8Array> {
-  let next = parts.next();
-  return new ReadableStream<Uint8Array>(
-    {
-      async pull(controller) {
-        if (!next.done) controller.enqueue(utf8(next.value));
-        next = parts.next();
-        if (next.done) controller.close();
-        else await nextTurn(env.timers);
-      },
+/** Writes a large response in pieces, so that other requests are served in between. Throws if the rows don't fit into memory. */
+function resultBody(
+  { env }: Api,
+  result: QueryResult,
+  textsOf: (result: QueryResult) => Iterable<string>,
+): ReadableStream<Uint8Array> {
+  const memory = new ResultMemory(env.account, "requests");
+  memory.resize(sizeOfRows(result.rows));
+  const pieces = piecesOf(textsOf(result));
+  return heldBody(env, {
+    async pull({ send, close }) {
+      const { bytes, isLast } = pieces.next().value as Piece;
+      send(bytes);
+      if (isLast) close();
+      else await nextTurn(env.timers);
     },
-    { highWaterMark: 0 },
-  );
-}
-
-function* jsonOf({ columns, rows }: QueryResult): Generator<string, void> {
-  const head = `{"columns":${toJson(columnsView(columns))},"rows":[`;
-  if (rows.length === 0) yield `${head}]}`;
-  for (let i = 0; i < rows.length; i += PART_ROWS) {
-    const part = rows
-      .slice(i, i + PART_ROWS)
-      .map(rowJson)
-      .join();
-    const isLast = i + PART_ROWS >= rows.length;
-    yield `${i > 0 ? "," : head}${part}${isLast ? "]}" : ""}`;
-  }
-}
-
-/** The first line has the columns, each further line a row. */
-function* linesOf({ columns, rows }: QueryResult): Generator<string, void> {
-  yield `${toJson({ columns: columnsView(columns) })}\n`;
-  for (let i = 0; i < rows.length; i += PART_ROWS)
-    yield rows
-      .slice(i, i + PART_ROWS)
-      .map((row) => `${rowJson(row)}\n`)
-      .join("");
-}
-
-/** Rows have only plain values, and there are many of them: so they are written without `toJson`. */
-function rowJson(row: QueryResult["rows"][number]): string {
-  return JSON.stringify(row.map(valueView));
-}
-
-function columnsView(columns: QueryResult["columns"]): View {
-  return columns.map(({ name, type }) => ({ name, type }));
-}
-
-/** Integers beyond 2^53 become text, because clients in JavaScript would round the number. */
-function valueView(value: SqlValue): View {
-  if (typeof value === "bigint") return String(value);
-  return value instanceof Uint8Array ? { $b64: toBase64(value) } : value;
+    release: () => memory.release(),
+  });
 }
 
 /** The events of a live query. Each event is produced only when the client has read the previous one. */
-function liveBody(api: Api, live: LiveQuery): ReadableStream<Uint8Array> {
-  let next: Promise<string | null> | null = null;
-  const nextEventText = async (): Promise<string | null> => {
+function liveBody({ env }: Api, live: LiveQuery): ReadableStream<Uint8Array> {
+  let next: Promise<Iterator<Piece, void> | null> | null = null;
+  const nextEvent = async (): Promise<Iterator<Piece, void> | null> => {
     try {
       const event = await live.next();
-      return event && liveText(event);
+      return event && piecesOf(eventOf(event));
     } catch (error) {
       const problem = problemOf(error);
       if (!problem) throw error;
-      return eventText("problem", { type: problem.problem.type, detail: problem.problem.detail });
+      return piecesOf([eventText("problem", { type: problem.problem.type, detail: problem.problem.detail })]);
     }
   };
-  return new ReadableStream<Uint8Array>(
-    {
-      async pull(controller) {
-        next ??= nextEventText();
-        const text = await withTimeout(api.env.timers, HEARTBEAT_MS, next, () => ": still here\n\n");
-        if (text === null) return controller.close();
-        if (!text.startsWith(":")) next = null;
-        controller.enqueue(utf8(text));
-      },
-      cancel: () => live.end(),
+  /** The rest of the event that is being sent. */
+  let pieces: Iterator<Piece, void> | null = null;
+  return heldBody(env, {
+    async pull({ send, close }) {
+      if (!pieces) {
+        next ??= nextEvent();
+        const event = await withTimeout(env.timers, HEARTBEAT_MS, next, () => "idle" as const);
+        if (event === null) return close();
+        if (event === "idle") return send(utf8(": still here\n\n"));
+        [next, pieces] = [null, event];
+      }
+      const { bytes, isLast } = pieces.next().value as Piece;
+      send(bytes);
+      if (isLast) pieces = null;
+      else await nextTurn(env.timers);
     },
-    { highWaterMark: 0 },
-  );
-}
-
-function liveText(event: LiveEvent): string {
-  if (event.kind === "snapshot") {
-    const rows = event.rows.map(({ id, values }) => ({ id, values: values.map(valueView) }));
-    return eventText("snapshot", { columns: columnsView(event.columns), rows });
-  }
-  const changes = event.changes.map(
-    (row): View => (row.change === "delete" ? { ...row } : { ...row, values: row.values.map(valueView) }),
-  );
-  return eventText("changes", { changes });
+    release: () => live.end(),
+  });
 }

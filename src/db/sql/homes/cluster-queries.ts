@@ -40,11 +40,12 @@ export class ClusterQueries implements QueriesApi {
   readonly #options: ClusterQueriesParts;
   readonly #search: OwnerSearchParts;
   readonly #local: Queries;
-  readonly #liveLimits = new LiveQueryLimits();
+  readonly #liveLimits: LiveQueryLimits;
 
   constructor(parts: ClusterQueriesParts) {
     const { env, plane, replica, placement } = parts;
     this.#options = parts;
+    this.#liveLimits = new LiveQueryLimits(env.account);
     const { order, links, detours } = placement;
     this.#search = { env, plane, self: replica.node, region: replica.region, order, links, detours };
     this.#local = new Queries({ ...parts, homes: tableHomes(parts) });
@@ -77,12 +78,9 @@ export class ClusterQueries implements QueriesApi {
     const onEnd = this.#liveLimits.take(query, this.tables());
     const find = (): Promise<Followed> =>
       new OwnerSearch(this.#search, query.reads).run((node, links) => this.#followAt(links, node, query));
-    try {
-      return new LiveFailover({ env: this.#options.env, find, onEnd }, await find());
-    } catch (error) {
-      onEnd();
-      throw error;
-    }
+    const live = new LiveFailover({ env: this.#options.env, find, onEnd });
+    await live.begin();
+    return live;
   }
 
   stop(): Promise<void> {

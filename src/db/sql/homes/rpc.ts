@@ -7,6 +7,7 @@ import { Unavailable } from "../../../replica/api.ts";
 import type { Channel, Message } from "../../../runtime/transport/channels.ts";
 import { count, encodeBody } from "../../../runtime/transport/frames.ts";
 import { type Codec, callOnChannel, inBytes, inHead, serveOnChannel } from "../../../runtime/transport/rpc.ts";
+import { NoMemory } from "../../request-budget.ts";
 import { type LiveQuery, type Query, type QueryResult, TableMissing, type TableState } from "../api.ts";
 import type { Queries } from "../queries.ts";
 import { boundSchema, errorOf, progressShape, refusalOf, refusalShape, sqlValues } from "./feed-messages.ts";
@@ -82,7 +83,9 @@ async function orRefuse(channel: Channel, respond: () => Promise<void>): Promise
     await respond();
   } catch (error) {
     if (!(error instanceof InputError || error instanceof Unavailable)) throw error;
-    const refusal = { ...refusalOf(error), table: error instanceof TableMissing ? error.table : null };
+    // Nodes of all versions try the next table replica after this type.
+    const reason = error instanceof NoMemory ? new InputError("too-many-queries", error.message) : error;
+    const refusal = { ...refusalOf(reason), table: error instanceof TableMissing ? error.table : null };
     channel.send({ head: REFUSED, bytes: encodeBody(refusal), isLast: true });
   }
 }
@@ -90,13 +93,14 @@ async function orRefuse(channel: Channel, respond: () => Promise<void>): Promise
 /** Computes each event only when the other node requests it, so that a slow reader gets several changes as one event. */
 async function sendEvents(channel: Channel, live: LiveQuery): Promise<void> {
   channel.onEnd = () => live.end();
+  // A function of its own, so that no event stays in memory while a slow reader is awaited.
+  const sendNext = async (): Promise<boolean> => {
+    const event = await live.next();
+    if (event) channel.send(FOLLOW.response.encode(event));
+    return event !== null;
+  };
   try {
-    while (!channel.isEnded) {
-      const event = await live.next();
-      if (event === null) break;
-      channel.send(FOLLOW.response.encode(event));
-      await channel.next();
-    }
+    while (!channel.isEnded && (await sendNext())) await channel.next();
     channel.close("the live query has ended");
   } finally {
     live.end();

@@ -8,9 +8,10 @@ import type { Env, Timer } from "../../../runtime/env/env.ts";
 import type { QueryResult, SqlValue } from "../api.ts";
 import type { Engine, EngineQuery, Followed } from "../backend.ts";
 import { withStrictNames } from "../quoted-names.ts";
+import { ResultMemory, sizeOfRows } from "../result-memory.ts";
 import { readStatement } from "../statement.ts";
 import { fileOf } from "./paths.ts";
-import type { Job, QueryReply, RunJob } from "./queries.worker.ts";
+import type { Job, QueryReply, Rows, RunJob } from "./queries.worker.ts";
 import type { TableSource } from "./reader.ts";
 import { rowsTableOf } from "./schema.ts";
 
@@ -31,6 +32,8 @@ export const LIMITS: EngineLimits = { runMs: 5_000, atOnce: 4, waitingMax: 200 }
 /** If a statement still runs this long after it was interrupted, its process is killed. */
 const GRACE_MS = 1_000;
 export const ATTACHED_MAX = 10;
+/** What is kept for a live query is claimed in such steps, so that most new rows need no more room. */
+const KEPT_STEP_BYTES = 1_024;
 
 /** The final reply to a call. */
 type FinalReply = Exclude<QueryReply, { readonly rows: unknown } | { readonly isUp: true }>;
@@ -38,25 +41,31 @@ type FinalReply = Exclude<QueryReply, { readonly rows: unknown } | { readonly is
 interface Call {
   readonly job: RunJob;
   readonly rows: (readonly SqlValue[])[];
+  /** Counts the rows while they arrive. Then the caller counts them. */
+  readonly memory: ResultMemory;
   timer: Timer | null;
+  /** Set if the rows didn't fit into memory. The call keeps its turn until its other rows have been discarded. */
+  refusal?: unknown;
   resolve(reply: FinalReply): void;
-  reject(error: Error): void;
+  reject(error: unknown): void;
 }
 
 /** Runs statements in a process of its own. The process starts with the first statement. */
 export class QueryProcess implements Engine {
   readonly #dataDir: string;
-  readonly #env: Pick<Env, "timers" | "log" | "memory">;
+  readonly #env: Pick<Env, "timers" | "log" | "memory" | "account">;
   readonly #limits: EngineLimits;
   readonly #running = new Map<number, Call>();
   readonly #waiting: Call[] = [];
+  /** Counts what the process keeps for each live query, from its first run until it is forgotten. */
+  readonly #kept = new Map<number, ResultMemory>();
   #child: ChildProcess | null = null;
   #isUp = false;
   #lastId = 0;
   #stopped = false;
   onDamage: (table: string) => void = () => {};
 
-  constructor(dataDir: string, env: Pick<Env, "timers" | "log" | "memory">, limits: EngineLimits = LIMITS) {
+  constructor(dataDir: string, env: Pick<Env, "timers" | "log" | "memory" | "account">, limits: EngineLimits = LIMITS) {
     this.#dataDir = dataDir;
     this.#env = env;
     this.#limits = limits;
@@ -68,13 +77,18 @@ export class QueryProcess implements Engine {
   }
 
   async follow(query: EngineQuery, live: number): Promise<Followed> {
+    const kept = this.#kept.get(live) ?? new ResultMemory(this.#env.account, "live-queries");
+    this.#kept.set(live, kept);
     const { answer, rows } = await this.#submit(query, live);
+    if (this.#kept.has(live)) kept.resize(KEPT_STEP_BYTES * Math.ceil(answer.keptBytes / KEPT_STEP_BYTES));
     if ("changes" in answer) return { changes: answer.changes };
     const { columns, ids } = answer as Extract<QueryReply, { readonly columns: unknown }>;
     return { columns, rows: rows.map((values, i) => ({ id: ids?.[i] ?? "", values })) };
   }
 
   forget(live: number): void {
+    this.#kept.get(live)?.release();
+    this.#kept.delete(live);
     this.#send({ do: "forget", live });
   }
 
@@ -118,10 +132,11 @@ export class QueryProcess implements Engine {
       live,
     };
     const rows: Call["rows"] = [];
+    const memory = new ResultMemory(this.#env.account, "requests");
     const answer = await new Promise<FinalReply>((resolve, reject) => {
-      this.#waiting.push({ job, rows, timer: null, resolve, reject });
+      this.#waiting.push({ job, rows, memory, timer: null, resolve, reject });
       this.#pump();
-    });
+    }).finally(() => memory.release());
     if (!("slug" in answer)) return { answer, rows };
     if (answer.slug !== "damaged") throw this.#errorOf(answer);
     for (const { table } of named) this.onDamage(table);
@@ -193,13 +208,28 @@ export class QueryProcess implements Engine {
     const call = this.#running.get(reply.id);
     if (!call) return;
     if ("rows" in reply) {
-      for (const row of reply.rows) call.rows.push(row);
+      this.#addRows(call, reply.rows);
       return;
     }
     this.#running.delete(reply.id);
     call.timer?.cancel();
-    call.resolve(reply);
+    const { live } = call.job;
+    // The query has ended during this run, which has stored its result again.
+    if (live !== null && !this.#kept.has(live)) this.forget(live);
+    if (call.refusal) call.reject(call.refusal);
+    else call.resolve(reply);
     this.#pump();
+  }
+
+  #addRows(call: Call, rows: Rows): void {
+    if (call.refusal) return;
+    try {
+      call.memory.resize(call.memory.bytes + sizeOfRows(rows));
+      for (const row of rows) call.rows.push(row);
+    } catch (error) {
+      call.refusal = error;
+      dropRows(call);
+    }
   }
 
   /** Ends a statement by killing the process. The other running statements are restarted. */
@@ -211,7 +241,7 @@ export class QueryProcess implements Engine {
     this.#running.clear();
     for (const other of others) {
       other.timer?.cancel();
-      other.rows.length = 0;
+      dropRows(other);
     }
     this.#waiting.unshift(...others);
     this.#kill();
@@ -236,5 +266,11 @@ export class QueryProcess implements Engine {
     this.#child = null;
     this.#isUp = false;
     child?.kill("SIGKILL");
+    for (const kept of this.#kept.values()) kept.release();
   }
+}
+
+function dropRows({ rows, memory }: Call): void {
+  rows.length = 0;
+  memory.release();
 }

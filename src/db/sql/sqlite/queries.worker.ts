@@ -6,7 +6,7 @@ import { releaseMemoryWhenQuiet } from "../../../runtime/env/real/release-memory
 import { reportCrashesWithSourceLines } from "../../../source-lines.ts";
 import { NotPreparedError } from "../../../storage/sqlite/engines.ts";
 import type { ResultColumn, RowChange, SqlValue } from "../api.ts";
-import { differences, nameRows, type SentRow } from "../result-diff.ts";
+import { differences, nameRows, packRows, unpackRows } from "../result-diff.ts";
 import type { BoundValue } from "../statement.ts";
 import { type Prepared, RESULT_BYTES_MAX, RESULT_ROWS_MAX, Reader, type TableSource } from "./reader.ts";
 
@@ -31,13 +31,19 @@ export type Job =
 
 export type Rows = readonly (readonly SqlValue[])[];
 
+interface Done {
+  readonly id: number;
+  /** The memory that this process keeps for the live query until its next run. */
+  readonly keptBytes: number;
+}
+
 export type QueryReply =
   /** The first message: the process is ready. */
   | { readonly isUp: true }
   /** Rows are sent first, in parts, so that the node can do other work in between. */
   | { readonly id: number; readonly rows: Rows }
-  | { readonly id: number; readonly columns: readonly ResultColumn[]; readonly ids: readonly string[] | null }
-  | { readonly id: number; readonly changes: readonly RowChange[] }
+  | (Done & { readonly columns: readonly ResultColumn[]; readonly ids: readonly string[] | null })
+  | (Done & { readonly changes: readonly RowChange[] })
   | { readonly id: number; readonly slug: string; readonly message: string };
 
 const PART_ROWS = 250;
@@ -49,7 +55,7 @@ const heapBytes = Number(process.argv[2]);
 const openMax = Reader.openMax();
 const idle: { readonly files: string; readonly reader: Reader }[] = [];
 const running = new Map<number, Reader>();
-const lastSent = new Map<number, readonly SentRow[]>();
+const lastSent = new Map<number, Uint8Array>();
 
 const send = (reply: QueryReply): void => {
   process.send?.(reply);
@@ -103,17 +109,15 @@ const digest = (text: string): string => createHash("sha256").update(text).diges
 function sendResult({ id, live }: RunJob, columns: readonly ResultColumn[], rows: Rows): void {
   const named = live === null ? null : nameRows(columns, rows, digest);
   const previous = live === null ? undefined : lastSent.get(live);
-  if (live !== null && named)
-    lastSent.set(
-      live,
-      named.map(({ id, fingerprint }) => ({ id, fingerprint })),
-    );
+  const kept = named && packRows(named);
+  if (live !== null && kept) lastSent.set(live, kept);
+  const keptBytes = kept?.length ?? 0;
   if (named && previous) {
-    send({ id, changes: differences(previous, named) });
+    send({ id, changes: differences(unpackRows(previous), named), keptBytes });
     return;
   }
   for (let i = 0; i < rows.length; i += PART_ROWS) send({ id, rows: rows.slice(i, i + PART_ROWS) });
-  send({ id, columns, ids: named?.map((row) => row.id) ?? null });
+  send({ id, columns, ids: named?.map((row) => row.id) ?? null, keptBytes });
 }
 
 /** Result codes of SQLite. */
