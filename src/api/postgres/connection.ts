@@ -2,14 +2,15 @@ import type { QueriesApi, Reads } from "../../db/api.ts";
 import { Signal } from "../../runtime/async/signal.ts";
 import { nextTurn } from "../../runtime/async/sleep.ts";
 import type { Env, Stream, Timer } from "../../runtime/env/env.ts";
+import { PIECE_BYTES, watchForStall } from "../listener/stalled-clients.ts";
 import { failure } from "./backend-messages.ts";
-import { SessionMemory, type SharedMemory } from "./memory.ts";
+import { SessionMemory } from "./memory.ts";
 import { Session } from "./session.ts";
 
 /** How long a client may take to log in. */
 export const LOGIN_MS = 10_000;
-/** Bytes that may be queued for a client. Above this, its requests aren't processed until it has read its responses. */
-const QUEUED_MAX = 2 ** 20;
+/** Bytes that may be queued for a client. Above this, its session waits until it has read its responses. */
+const QUEUED_MAX = PIECE_BYTES;
 /** After this time, a session yields to the event loop. Commands such as COMMIT would never do so by themselves. */
 const TURN_MS = 10;
 
@@ -39,7 +40,7 @@ interface Parts {
   readonly timers: Env["timers"];
   readonly queries: QueriesApi;
   readonly gate: Authenticator;
-  readonly shared: SharedMemory;
+  readonly account: Env["account"];
   /** Called once the token is found valid. Throws if the node has no room for the session. */
   readonly onLogin: () => void;
   readonly onEnd: () => void;
@@ -52,7 +53,10 @@ export function refuseConnection(stream: Stream, reason: string): void {
 }
 
 /** Runs one client's session on its stream. */
-export function serveConnection(stream: Stream, { clock, timers, queries, gate, shared, onLogin, onEnd }: Parts): void {
+export function serveConnection(
+  stream: Stream,
+  { clock, timers, queries, gate, account, onLogin, onEnd }: Parts,
+): void {
   let token: string | null = null;
   let isClosed = false;
   let releaseStream: (() => void) | undefined;
@@ -67,12 +71,16 @@ export function serveConnection(stream: Stream, { clock, timers, queries, gate, 
     token = password;
     timer.cancel();
   };
-  const memory = new SessionMemory(shared);
+  const memory = new SessionMemory(account);
   const drained = new Signal();
   let turnEndMs = 0;
   const room = async (): Promise<boolean> => {
-    while (!isClosed && stream.queuedBytes >= QUEUED_MAX) await drained.wait();
-    if (clock.monotonicMs() > turnEndMs) {
+    while (!isClosed && stream.queuedBytes >= QUEUED_MAX) {
+      const watch = watchForStall({ timers, account }, () => stream.close());
+      await drained.wait();
+      watch.cancel();
+    }
+    if (!isClosed && clock.monotonicMs() > turnEndMs) {
       await nextTurn(timers);
       turnEndMs = clock.monotonicMs() + TURN_MS;
     }

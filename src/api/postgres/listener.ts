@@ -1,11 +1,10 @@
 import type { QueriesApi } from "../../db/api.ts";
 import { InputError } from "../../kernel/assert.ts";
-import { sizesOf } from "../../kernel/memory-sizes.ts";
 import { type Address, type Env, formatAddress, type Stream } from "../../runtime/env/env.ts";
 import type { OpenPorts } from "../metrics/open-ports.ts";
 import type { Authenticator } from "./connection.ts";
 
-/** The maximum number of sessions at one node. Each may have one result in memory. */
+/** The maximum number of sessions at one node. */
 export const SESSIONS_MAX = 100;
 /** The maximum number of connections that haven't logged in. A new one replaces the oldest, so that idle connections
  *  can't lock out a client with a valid token. */
@@ -14,7 +13,7 @@ export const PENDING_MAX = 200;
 /** Lets clients of Postgres read tables, if a listener is configured. Returns the function that stops it. */
 export async function servePostgres(
   at: { readonly bind: Address } | undefined,
-  env: Pick<Env, "network" | "clock" | "timers" | "log" | "memory">,
+  env: Pick<Env, "network" | "clock" | "timers" | "log" | "account">,
   queries: QueriesApi | null | undefined,
   gate: Authenticator,
   ports?: OpenPorts,
@@ -22,9 +21,8 @@ export async function servePostgres(
   if (!at || !queries) return async () => {};
   // Only nodes with this listener load the protocol and the translation of SQL.
   const { refuseConnection, serveConnection } = await import("./connection.ts");
-  const { network, clock, timers, log } = env;
+  const { network, clock, timers, log, account } = env;
   const sessions = new Set<Stream>();
-  const shared = { bytes: 0, bytesMax: sizesOf(env).postgresBytes };
   /** The connections that haven't logged in yet, the oldest first. */
   const pending = new Set<Stream>();
   const logRefusal = ({ remote }: Stream, reason: string): string => {
@@ -54,7 +52,7 @@ export async function servePostgres(
       pending.delete(stream);
       sessions.delete(stream);
     };
-    serveConnection(stream, { clock, timers, queries, gate, shared, onLogin, onEnd });
+    serveConnection(stream, { clock, timers, queries, gate, account, onLogin, onEnd });
   };
   const listener = await network.listen(at.bind, accept, "postgres");
   ports?.add("postgres", listener);

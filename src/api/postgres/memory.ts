@@ -1,59 +1,72 @@
-import type { SqlValue } from "../../db/api.ts";
+import { ResultMemory, sizeOfValues } from "../../db/api.ts";
 import { InputError } from "../../kernel/assert.ts";
+import type { MemoryAccount } from "../../runtime/env/memory-account.ts";
 
-// Limits what sessions keep between messages: prepared statements, portals with their parameters and rows, and savepoints.
+// Counts what a session holds in the node's account: messages, prepared statements, portals, results and savepoints.
 
-/** What a session may keep even if others have taken all shared memory, so that ordinary statements always work. */
-const OWN_BYTES = 2 ** 18;
-/** Named statements, and portals, of one session. The driver of JDBC keeps 256 by default. */
-export const NAMED_MAX = 300;
-/** What a value or a row takes besides its content. */
-const VALUE_BYTES = 32;
+/** What each of a session's two tallies may hold even if the account is full, so that ordinary statements always work. */
+const GRANTED_BYTES = 2 ** 17;
+/** The part of the memory for Postgres that one session may keep under names. */
+export const NAMED_SHARE: number = 1 / 2;
+/** Named statements, and portals, of one session. By default, JDBC's driver keeps 256 statements, and pgx 512. */
+export const NAMED_MAX = 10_000;
+/** What a statement or a portal takes besides its content. */
+const ENTRY_BYTES = 512;
 
-/** The memory of all sessions at a node. */
-export interface SharedMemory {
-  readonly bytesMax: number;
-  bytes: number;
-}
+/** The sum of several things that a session holds. */
+export class Tally {
+  readonly #memory: ResultMemory;
+  readonly #bytesMax: () => number;
 
-/** One session's account. It may take half of the shared memory. */
-export class SessionMemory {
-  readonly #shared: SharedMemory;
-  #bytes = 0;
-
-  constructor(shared: SharedMemory) {
-    this.#shared = shared;
+  constructor(account: MemoryAccount, bytesMax: () => number = () => Number.POSITIVE_INFINITY) {
+    this.#memory = new ResultMemory(account, "postgres");
+    this.#bytesMax = bytesMax;
   }
 
-  /** Throws InputError `too-heavy`, and changes nothing, if a growth doesn't fit. */
+  /** Throws NoMemory or InputError `too-heavy`, and changes nothing, if a growth doesn't fit. */
   change(growth: number): void {
-    const shared = this.#shared;
-    const bytes = this.#bytes + growth;
-    if (growth > 0 && bytes > OWN_BYTES && (bytes > shared.bytesMax / 2 || shared.bytes + growth > shared.bytesMax))
+    const bytes = this.#memory.bytes + growth;
+    if (growth > 0 && bytes > this.#bytesMax())
       throw new InputError(
         "too-heavy",
-        `statements, portals and savepoints have at most ${shared.bytesMax} bytes at this node, and half of that in one session: close some`,
+        `a session's statements, portals and savepoints have at most ${this.#bytesMax()} bytes at this node: close some`,
       );
-    this.#bytes = bytes;
-    shared.bytes += growth;
+    this.#memory.resize(bytes, Math.max(GRANTED_BYTES, this.#memory.bytes));
+  }
+
+  release(): void {
+    this.#memory.release();
+  }
+}
+
+/** One session's memory. */
+export class SessionMemory {
+  /** Named statements, named portals and savepoints, which pile up. */
+  readonly named: Tally;
+  /** The message that is arriving, the unnamed statement and portal, and the rows that are being sent. It is separate, so that
+   *  a session with many names can still get a result of the full size. */
+  readonly current: Tally;
+
+  constructor(account: MemoryAccount) {
+    this.named = new Tally(account, () => Math.floor(NAMED_SHARE * account.bytesMaxOf("postgres")));
+    this.current = new Tally(account);
   }
 
   /** Call this when the session has ended and handles no message any more. */
   release(): void {
-    this.change(-this.#bytes);
+    this.named.release();
+    this.current.release();
   }
 }
 
-/** About how much memory a row, a list of parameters or a name takes. */
-export function sizeOfValues(values: readonly SqlValue[]): number {
-  let bytes = VALUE_BYTES * (1 + values.length);
-  for (const value of values) if (typeof value === "string" || value instanceof Uint8Array) bytes += 2 * value.length;
-  return bytes;
+interface Entry<T> {
+  readonly value: T;
+  bytes: number;
 }
 
-/** A session's statements or portals, by their names. */
+/** A session's statements or portals, by their names. The unnamed one has the name "". */
 export class NamedTable<T> {
-  readonly #entries = new Map<string, { readonly value: T; bytes: number }>();
+  readonly #entries = new Map<string, Entry<T>>();
   readonly #memory: SessionMemory;
   readonly #what: string;
 
@@ -68,30 +81,34 @@ export class NamedTable<T> {
 
   set(name: string, value: T, valueBytes: number): void {
     const old = this.#entries.get(name);
-    if (!old && this.#entries.size >= NAMED_MAX)
+    if (!old && name !== "" && this.#entries.size - Number(this.#entries.has("")) >= NAMED_MAX)
       throw new InputError("too-many-statements", `a session holds at most ${NAMED_MAX} of these: close one first`);
-    const bytes = valueBytes + sizeOfValues([name]);
-    this.#memory.change(bytes - (old?.bytes ?? 0));
+    const bytes = ENTRY_BYTES + valueBytes + sizeOfValues([name]);
+    this.#tallyOf(name).change(bytes - (old?.bytes ?? 0));
     this.#entries.set(name, { value, bytes });
   }
 
-  /** Counts more memory for an entry. */
-  grow(name: string, bytes: number): void {
+  /** Counts more or less memory for an entry. */
+  change(name: string, growth: number): void {
     const entry = this.#entry(name);
-    this.#memory.change(bytes);
-    entry.bytes += bytes;
+    this.#tallyOf(name).change(growth);
+    entry.bytes += growth;
   }
 
   delete(name: string): void {
-    this.#memory.change(-(this.#entries.get(name)?.bytes ?? 0));
+    this.#tallyOf(name).change(-(this.#entries.get(name)?.bytes ?? 0));
     this.#entries.delete(name);
   }
 
-  clear(): void {
-    for (const name of this.#entries.keys()) this.delete(name);
+  deleteAll(matches: (value: T) => boolean = () => true): void {
+    for (const [name, { value }] of this.#entries) if (matches(value)) this.delete(name);
   }
 
-  #entry(name: string): { readonly value: T; bytes: number } {
+  #tallyOf(name: string): Tally {
+    return name === "" ? this.#memory.current : this.#memory.named;
+  }
+
+  #entry(name: string): Entry<T> {
     const entry = this.#entries.get(name);
     if (entry) return entry;
     throw new InputError("no-such-statement", `there is no ${this.#what} ${JSON.stringify(name.slice(0, 60))}`);

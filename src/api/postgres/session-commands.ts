@@ -1,10 +1,10 @@
-import type { QueryResult } from "../../db/api.ts";
+import { type QueryResult, sizeOfValues } from "../../db/api.ts";
 import { InputError } from "../../kernel/assert.ts";
 import { ownText } from "../../kernel/bytes.ts";
 import type { Status } from "./backend-messages.ts";
 import { refused } from "./dialect/terms.ts";
 import type { Token } from "./dialect/tokens.ts";
-import { type SessionMemory, sizeOfValues } from "./memory.ts";
+import type { Tally } from "./memory.ts";
 import { FIXED, otherRole, SHOWN } from "./settings.ts";
 
 /** The result of a command that is not a query. */
@@ -13,7 +13,11 @@ export interface CommandResult {
   readonly result?: QueryResult;
   /** The prepared statement to forget; "" for all. */
   readonly forget?: string;
+  /** The portal to close; or all portals that were bound at this `Transaction.step` or later. */
+  readonly close?: string | { readonly since: number };
 }
+
+const ALL_PORTALS = { since: 0 };
 
 const QUERIES = new Set(["select", "with", "values", "(", "show"]);
 
@@ -25,15 +29,21 @@ export function isSessionCommand([first]: readonly Token[]): boolean {
 /** Handles commands that are not queries. Clients can't change anything here, so transactions and savepoints are only tracked. */
 export class Transaction {
   #status: Status = "I";
-  readonly #savepoints: string[] = [];
-  readonly #memory: SessionMemory;
+  readonly #savepoints: { readonly name: string; readonly step: number }[] = [];
+  #step = 0;
+  readonly #memory: Tally;
 
-  constructor(memory: SessionMemory) {
+  constructor(memory: Tally) {
     this.#memory = memory;
   }
 
   get status(): Status {
     return this.#status;
+  }
+
+  /** Grows with each savepoint. */
+  get step(): number {
+    return this.#step;
   }
 
   fail(): void {
@@ -44,7 +54,9 @@ export class Transaction {
   take(tokens: readonly Token[]): CommandResult | null {
     const words = tokens.map(({ kind, value }) => (kind === "text" ? value : value.toLowerCase()));
     const [first = ""] = words;
-    const ended = this.#endTransaction(first, words);
+    const last = tokens.at(-1);
+    const name = last?.value ?? "";
+    const ended = this.#endTransaction(first, words, name);
     if (ended) return ended;
     if (this.#status === "E")
       throw new InputError("failed-transaction", "an earlier statement of this transaction failed: ROLLBACK first");
@@ -54,35 +66,35 @@ export class Transaction {
     }
     if (first === "savepoint") {
       this.#mustBeOpen("SAVEPOINT");
-      const name = ownText(words[1] ?? "");
       this.#memory.change(sizeOfValues([name]));
-      this.#savepoints.push(name);
+      this.#savepoints.push({ name: ownText(name), step: ++this.#step });
       return { tag: "SAVEPOINT" };
     }
     if (first === "release") {
-      this.#dropSavepoints(this.#savepointIndex(words.at(-1) ?? ""));
+      this.#dropSavepoints(this.#savepointIndex(name));
       return { tag: "RELEASE" };
     }
-    return runSessionCommand(first, words);
+    return runSessionCommand(first, words, last?.kind === "word" && name === "all" ? null : name);
   }
 
   /** The commands that end a transaction. They are accepted even after an error. */
-  #endTransaction(first: string, words: readonly string[]): CommandResult | null {
+  #endTransaction(first: string, words: readonly string[], name: string): CommandResult | null {
     if (first === "rollback" && words.includes("to")) {
       this.#mustBeOpen("ROLLBACK TO SAVEPOINT");
-      this.#dropSavepoints(this.#savepointIndex(words.at(-1) ?? "") + 1);
+      const index = this.#savepointIndex(name);
+      this.#dropSavepoints(index + 1);
       this.#status = "T";
-      return { tag: "ROLLBACK" };
+      return { tag: "ROLLBACK", close: { since: this.#savepoints[index]?.step ?? 0 } };
     }
     if (!["commit", "end", "rollback", "abort"].includes(first)) return null;
     const isCommitted = (first === "commit" || first === "end") && this.#status !== "E";
-    this.#status = "I";
+    this.#status = this.#status !== "I" && words.slice(-2).join(" ") === "and chain" ? "T" : "I";
     this.#dropSavepoints(0);
-    return { tag: isCommitted ? "COMMIT" : "ROLLBACK" };
+    return { tag: isCommitted ? "COMMIT" : "ROLLBACK", close: ALL_PORTALS };
   }
 
   #dropSavepoints(from: number): void {
-    for (const name of this.#savepoints.splice(from)) this.#memory.change(-sizeOfValues([name]));
+    for (const { name } of this.#savepoints.splice(from)) this.#memory.change(-sizeOfValues([name]));
   }
 
   #mustBeOpen(what: string): void {
@@ -90,13 +102,14 @@ export class Transaction {
   }
 
   #savepointIndex(name: string): number {
-    const index = this.#savepoints.lastIndexOf(name);
+    const index = this.#savepoints.findLastIndex((savepoint) => savepoint.name === name);
     if (index < 0) throw new InputError("no-savepoint", `there is no savepoint ${JSON.stringify(name.slice(0, 60))}`);
     return index;
   }
 }
 
-function runSessionCommand(first: string, words: readonly string[]): CommandResult | null {
+/** @param name the last token, which keeps its case if it is quoted; null for the keyword ALL */
+function runSessionCommand(first: string, words: readonly string[], name: string | null): CommandResult | null {
   switch (first) {
     case "set":
       checkFixedSetting(words);
@@ -107,11 +120,11 @@ function runSessionCommand(first: string, words: readonly string[]): CommandResu
     case "reset":
       return { tag: "RESET" };
     case "discard":
-      return { tag: "DISCARD ALL", forget: "" };
+      return name === null ? { tag: "DISCARD ALL", forget: "", close: ALL_PORTALS } : discardOf(name);
     case "deallocate":
-      return { tag: "DEALLOCATE", forget: words.at(-1) === "all" ? "" : (words.at(-1) ?? "") };
+      return name === null ? { tag: "DEALLOCATE ALL", forget: "" } : { tag: "DEALLOCATE", forget: name };
     case "close":
-      return { tag: "CLOSE CURSOR" };
+      return name === null ? { tag: "CLOSE CURSOR ALL", close: ALL_PORTALS } : { tag: "CLOSE CURSOR", close: name };
     case "unlisten":
       return { tag: "UNLISTEN" };
     case "listen":
@@ -127,6 +140,13 @@ function runSessionCommand(first: string, words: readonly string[]): CommandResu
     default:
       return null;
   }
+}
+
+/** Pools send these to reset a session and keep its prepared statements. */
+function discardOf(name: string): CommandResult {
+  if (!["plans", "sequences", "temp", "temporary"].includes(name))
+    throw new InputError("bad-sql", "DISCARD takes ALL, PLANS, SEQUENCES or TEMP");
+  return { tag: `DISCARD ${name === "temporary" ? "TEMP" : name.toUpperCase()}` };
 }
 
 /** Checks `SET [SESSION | LOCAL] name = value`, also with `TO`. */

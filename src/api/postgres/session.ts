@@ -1,5 +1,14 @@
 import type { BufferReader } from "pg-protocol/dist/buffer-reader";
-import { INTERNAL, problemOf, type QueriesApi, type QueryResult, type Reads, type SqlValue } from "../../db/api.ts";
+import {
+  INTERNAL,
+  problemOf,
+  type QueriesApi,
+  type QueryResult,
+  type Reads,
+  type SqlValue,
+  sizeOfRows,
+  sizeOfValues,
+} from "../../db/api.ts";
 import { InputError } from "../../kernel/assert.ts";
 import {
   BOUND,
@@ -14,19 +23,19 @@ import {
   parameterDescription,
   passwordRequest,
   ready,
-  row,
   rowDescription,
   SUSPENDED,
   welcome,
 } from "./backend-messages.ts";
 import { STATEMENT_CHARS_MAX, statementsIn, statementTooLong } from "./dialect/tokens.ts";
+import { EncodedRows } from "./encoded-rows.ts";
 import { CANCEL, FrontendMessageReader, GSS_REQUEST, type Message, TLS_REQUEST } from "./frontend-messages.ts";
-import { NamedTable, type SessionMemory, sizeOfValues } from "./memory.ts";
+import { NamedTable, type SessionMemory } from "./memory.ts";
 import { type CommandResult, isSessionCommand, Transaction } from "./session-commands.ts";
 import { SETTINGS } from "./settings.ts";
 import { stateOfLogin, stateOfStatement } from "./sql-states.ts";
 import { Statement, sizeOfStatement } from "./statement.ts";
-import { decode, encode } from "./types.ts";
+import { decode } from "./types.ts";
 
 export interface SessionParts {
   readonly queries: Pick<QueriesApi, "tables" | "run">;
@@ -54,6 +63,9 @@ interface Portal {
   readonly statement: Statement;
   readonly params: readonly SqlValue[];
   readonly formats: readonly number[];
+  /** The transaction's step at which the portal was bound. */
+  readonly step: number;
+  /** Its rows are dropped when the last one has been sent. */
   outcome: Outcome | null;
   /** The number of rows that were sent to the client. */
   sent: number;
@@ -66,8 +78,18 @@ interface Outcome {
   readonly result: QueryResult | null;
 }
 
+/** What is left to send of a statement that has run. */
+interface Reply {
+  readonly rows: EncodedRows | null;
+  readonly end: CommandResult | "empty" | "suspended";
+}
+
 /** The statements of a simple query that are checked between two pauses. */
 const CHECKED_AT_ONCE = 100;
+/** Shorter messages are neither counted nor refused. */
+const LONG_MESSAGE_BYTES = 2 ** 14;
+/** A message's bytes, and its text at two bytes for each character. */
+const MESSAGE_COPIES = 3;
 
 /** One client's session of the Postgres protocol, version 3. It takes bytes and writes responses, one message at a time. */
 export class Session {
@@ -79,12 +101,14 @@ export class Session {
   readonly #transaction: Transaction;
   /** After an error in the extended protocol all messages are ignored until the client sends Sync. */
   #skipsUntilSync = false;
+  /** The memory that is counted for the client's incomplete message. */
+  #inputBytes = 0;
 
   constructor(parts: SessionParts) {
     this.#parts = parts;
     this.#statements = new NamedTable(parts.memory, "statement");
     this.#portals = new NamedTable(parts.memory, "portal");
-    this.#transaction = new Transaction(parts.memory);
+    this.#transaction = new Transaction(parts.memory.named);
   }
 
   /** Resolves when all messages in these bytes have been handled. Call it again only after that. */
@@ -95,8 +119,25 @@ export class Session {
         if (!(await this.#parts.room())) return;
         await this.#handleMessage(next);
       }
+      if (this.#stage === "open") this.#countInput();
     } catch (error) {
       this.#fatal("08P01", textOf(error));
+    }
+  }
+
+  /** A long message that doesn't fit into memory fails like a statement, and the session continues. */
+  #countInput(): void {
+    const { current } = this.#parts.memory;
+    const { unreadBytes } = this.#messages;
+    current.change(-this.#inputBytes);
+    this.#inputBytes = 0;
+    if (unreadBytes < LONG_MESSAGE_BYTES) return;
+    try {
+      current.change(MESSAGE_COPIES * unreadBytes);
+      this.#inputBytes = MESSAGE_COPIES * unreadBytes;
+    } catch (error) {
+      const type = this.#messages.discard();
+      if (!this.#skipsUntilSync) this.#report(type, error);
     }
   }
 
@@ -112,15 +153,29 @@ export class Session {
       if (type === "Q" || type === "P" || type === "B") await this.#parts.checkLogin?.();
       await this.#serve(type, body);
     } catch (error) {
-      const problem = problemOf(error)?.problem;
-      if (!problem) throw error;
-      // Pools log in again only on a new connection.
-      if (problem.status === 401) return this.#fatal(stateOfStatement(problem), problem.detail);
-      this.#transaction.fail();
-      this.#parts.write(failure(stateOfStatement(problem), problem.detail));
-      if (type === "Q") this.#parts.write(ready(this.#transaction.status));
-      else this.#skipsUntilSync = true;
+      this.#report(type, error);
     }
+  }
+
+  #report(type: string, error: unknown): void {
+    const problem = problemOf(error)?.problem;
+    if (!problem) throw error;
+    // Pools log in again only on a new connection.
+    if (problem.status === 401) {
+      this.#fatal(stateOfStatement(problem), problem.detail);
+      return;
+    }
+    this.#transaction.fail();
+    this.#parts.write(failure(stateOfStatement(problem), problem.detail));
+    if (type === "Q") this.#ready();
+    else this.#skipsUntilSync = true;
+  }
+
+  /** Outside BEGIN, the messages up to here were one implicit transaction. Portals end with their transaction. */
+  #ready(): void {
+    const { status } = this.#transaction;
+    if (status === "I") this.#portals.deleteAll();
+    this.#parts.write(ready(status));
   }
 
   // ---- logging in
@@ -139,6 +194,7 @@ export class Session {
     if ((version & 0xffff) !== 0 || unknown.length > 0) this.#parts.write(olderVersion(unknown));
     if (this.#parts.login) {
       this.#stage = "password";
+      this.#messages.awaitsPassword = true;
       this.#parts.write(passwordRequest());
     } else this.#open();
   }
@@ -156,8 +212,9 @@ export class Session {
 
   #open(): void {
     this.#stage = "open";
+    this.#messages.awaitsPassword = false;
     this.#parts.write(welcome(SETTINGS));
-    this.#parts.write(ready(this.#transaction.status));
+    this.#ready();
   }
 
   #fatal(sqlState: string, why: string): void {
@@ -173,16 +230,15 @@ export class Session {
   // ---- statements
 
   async #serve(type: string, body: BufferReader): Promise<void> {
-    const { write } = this.#parts;
     if (type === "Q") await this.#simple(body.cstring());
     else if (type === "P") this.#parse(body);
     else if (type === "B") this.#bind(body);
     else if (type === "D") await this.#describe(body);
-    else if (type === "E") await this.#execute(body);
+    else if (type === "E") await this.#send(await this.#execute(body));
     else if (type === "C") this.#close(body);
     else if (type === "S") {
       this.#skipsUntilSync = false;
-      write(ready(this.#transaction.status));
+      this.#ready();
     } else if (type !== "H") throw new InputError("bad-message", "this listener is for queries: no COPY, no functions");
   }
 
@@ -193,17 +249,33 @@ export class Session {
     if (count === 0) this.#parts.write(EMPTY);
     for (const tokens of statementsIn(text)) {
       if (!(await this.#parts.room())) return;
-      const statement = new Statement(tokens, [], false);
-      const outcome = await this.#run(statement, []);
-      if (outcome.result) {
-        const fields = statement.fields(this.#parts, outcome.result, []);
-        const rows = rowsOf(outcome.result, fields, 0, Number.POSITIVE_INFINITY);
-        this.#parts.write(rowDescription(fields));
-        for (const bytes of rows) this.#parts.write(bytes);
-      }
-      this.#finish(outcome, outcome.result?.rows.length ?? 0);
+      await this.#send(await this.#runSimple(new Statement(tokens, [], false)));
     }
-    this.#parts.write(ready(this.#transaction.status));
+    this.#ready();
+  }
+
+  async #runSimple(statement: Statement): Promise<Reply> {
+    const { command, result } = await this.#run(statement, []);
+    const end = endOf(command, result?.rows.length ?? 0);
+    if (!result) return { rows: null, end };
+    const fields = statement.fields(this.#parts, result, []);
+    const rows = new EncodedRows(result.rows, fields, this.#parts.memory.current);
+    this.#parts.write(rowDescription(fields));
+    return { rows, end };
+  }
+
+  async #send({ rows, end }: Reply): Promise<void> {
+    await rows?.send(this.#parts.write, this.#parts.room);
+    if (end === "empty" || end === "suspended") {
+      this.#parts.write(end === "empty" ? EMPTY : SUSPENDED);
+      return;
+    }
+    const { tag, forget, close } = end;
+    if (forget === "") this.#statements.deleteAll();
+    else if (forget !== undefined) this.#statements.delete(forget);
+    if (typeof close === "string") this.#portals.delete(close);
+    else if (close) this.#portals.deleteAll(({ step }) => step >= close.since);
+    this.#parts.write(done(tag));
   }
 
   #parse(body: BufferReader): void {
@@ -235,7 +307,7 @@ export class Session {
       return decode(body.bytes(length), statement.oids[i] ?? 0, isBinary, param, decoded);
     });
     const results = Array.from({ length: countIn(body) }, () => body.int16());
-    const portal = { statement, params, formats: results, outcome: null, sent: 0 };
+    const portal = { statement, params, formats: results, step: this.#transaction.step, outcome: null, sent: 0 };
     this.#portals.set(name, portal, bytes + sizeOfValues(params) + sizeOfValues(results));
     this.#parts.write(BOUND);
   }
@@ -260,28 +332,22 @@ export class Session {
     this.#parts.write(result ? rowDescription(statement.fields(this.#parts, result, formats)) : NO_DATA);
   }
 
-  async #execute(body: BufferReader): Promise<void> {
+  async #execute(body: BufferReader): Promise<Reply> {
     const name = body.cstring();
     const portal = this.#portals.get(name);
-    const max = body.int32() || Number.POSITIVE_INFINITY;
-    if (portal.statement.tokens.length === 0) {
-      this.#parts.write(EMPTY);
-      return;
-    }
+    const max = body.int32();
+    if (portal.statement.tokens.length === 0) return { rows: null, end: "empty" };
     portal.outcome ??= await this.#runPortal(name, portal);
-    const { result } = portal.outcome;
-    if (result) {
-      const from = portal.sent;
-      const to = Math.min(result.rows.length, from + max);
-      const fields = portal.statement.fields(this.#parts, result, portal.formats);
-      for (const bytes of rowsOf(result, fields, from, to)) this.#parts.write(bytes);
-      portal.sent = to;
-      if (to < result.rows.length) {
-        this.#parts.write(SUSPENDED);
-        return;
-      }
-    }
-    this.#finish(portal.outcome, portal.sent);
+    const { command, result } = portal.outcome;
+    if (!result) return { rows: null, end: endOf(command, 0) };
+    const fields = portal.statement.fields(this.#parts, result, portal.formats);
+    const next = result.rows.slice(portal.sent, max > 0 ? portal.sent + max : undefined);
+    const rows = new EncodedRows(next, fields, this.#parts.memory.current);
+    portal.sent += next.length;
+    if (portal.sent < result.rows.length) return { rows, end: "suspended" };
+    this.#portals.change(name, -sizeOfRows(result.rows));
+    portal.outcome = { command, result: { columns: result.columns, rows: [] } };
+    return { rows, end: endOf(command, portal.sent) };
   }
 
   #close(body: BufferReader): void {
@@ -290,12 +356,10 @@ export class Session {
     this.#parts.write(CLOSED);
   }
 
-  /** A portal keeps its rows. Those of the unnamed portal are not counted: each session may have one result of the full size. */
+  /** A portal keeps its rows. */
   async #runPortal(name: string, { statement, params }: Portal): Promise<Outcome> {
     const outcome = await this.#run(statement, params);
-    const rows = name === "" ? [] : (outcome.result?.rows ?? []);
-    const bytes = rows.reduce((sum, values) => sum + sizeOfValues(values), 0);
-    this.#portals.grow(name, bytes);
+    this.#portals.change(name, sizeOfRows(outcome.result?.rows ?? []));
     return outcome;
   }
 
@@ -314,20 +378,10 @@ export class Session {
     const command = this.#transaction.take(tokens);
     return command ? (command.result ?? null) : statement.describe(this.#parts);
   }
-
-  #finish({ command }: Outcome, rows: number): void {
-    if (command?.forget === "") this.#statements.clear();
-    else if (command?.forget !== undefined) this.#statements.delete(command.forget);
-    this.#parts.write(done(command?.tag ?? `SELECT ${rows}`));
-  }
 }
 
-/** Encodes all rows before the first one is sent. So if a value doesn't fit its column, the statement fails instead of sending
- *  half a result. */
-function rowsOf({ rows }: QueryResult, fields: ReturnType<Statement["fields"]>, from: number, to: number): Buffer[] {
-  return rows
-    .slice(from, to)
-    .map((values) => row(fields.map(({ told: type, isBinary }, i) => encode(values[i] ?? null, type, isBinary))));
+function endOf(command: CommandResult | null, rows: number): Reply["end"] {
+  return command ?? { tag: `SELECT ${rows}` };
 }
 
 /** The protocol options that a client asks for. None of them are known here. */

@@ -20,6 +20,7 @@ const STATES: Readonly<Record<string, string>> = {
   "query-too-long": "57014",
   "too-many-rows": "54000",
   "too-heavy": "53200",
+  overloaded: "53200",
   "too-many-queries": "53300",
   "too-many-requests": "53400",
   "table-building": "55000",
@@ -44,6 +45,7 @@ export function stateOfStatement({ type, status, detail }: Problem): string {
   if (detail.startsWith("no such table")) return "42P01";
   if (detail.startsWith("no such column")) return "42703";
   if (detail.startsWith("no such function")) return "42883";
+  if (detail.startsWith("there is no portal")) return "34000";
   return STATES[type] ?? BY_STATUS[status] ?? (status < 500 ? "42000" : "XX000");
 }
 

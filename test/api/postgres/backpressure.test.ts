@@ -3,6 +3,7 @@ import { expect, it } from "vitest";
 import { type Authenticator, serveConnection } from "../../../src/api/postgres/connection.ts";
 import type { QueriesApi } from "../../../src/db/api.ts";
 import type { Env, Stream } from "../../../src/runtime/env/env.ts";
+import { MemoryAccount } from "../../../src/runtime/env/memory-account.ts";
 
 const MIB = 2 ** 20;
 
@@ -28,14 +29,15 @@ it("the statements of one message wait for a client that doesn't read, and end w
     runs += 1;
     return { columns: [{ name: "a", type: "text" }], rows: [["v".repeat(MIB)]] };
   };
-  const shared = { bytes: 0, bytesMax: MIB };
+  const account = new MemoryAccount({ accountBytes: 3 * MIB, reserveBytes: 0 });
+  const held = (): number => account.bytesMax - account.freeBytes("requests");
   serveConnection(stream as unknown as Stream, {
     clock: { monotonicMs: () => 0 } as Env["clock"],
     timers: { after: () => ({ cancel() {} }) } as unknown as Env["timers"],
     queries: { tables: () => [], run } as unknown as QueriesApi,
     gate: { requiresToken: false } as Authenticator,
     onLogin() {},
-    shared,
+    account,
     onEnd() {},
   });
   const messages = [
@@ -45,12 +47,12 @@ it("the statements of one message wait for a client that doesn't read, and end w
   ];
   handlers?.onData(Buffer.concat(messages));
   await idle();
-  expect([runs, shared.bytes > 0]).toEqual([1, true]);
+  expect([runs, held() > MIB]).toEqual([1, true]);
   stream.queuedBytes = 0;
   handlers?.onDrain?.();
   await idle();
   expect(runs).toBe(2);
   handlers?.onClose("reset");
   await idle();
-  expect([runs, shared.bytes]).toEqual([2, 0]);
+  expect([runs, held()]).toEqual([2, 0]);
 });

@@ -92,14 +92,14 @@ export class Shop {
     gate: Authenticator = OPEN,
     tls?: { readonly cert: string; readonly key: string; readonly ca: string },
   ): Promise<number> {
-    const { network, clock, timers } = makeRealEnv({ log: LOG, ...(tls && { tls }) });
+    const { network, clock, timers, account } = makeRealEnv({ log: LOG, ...(tls && { tls }) });
     let port = 0;
     const listen: Network["listen"] = async (...args) => {
       const listener = await network.listen(...args);
       port = listener.local.port;
       return listener;
     };
-    const env = { network: { ...network, listen }, clock, timers, log: LOG };
+    const env = { network: { ...network, listen }, clock, timers, account, log: LOG };
     this.#ends.push(await servePostgres({ bind: { host: "127.0.0.1", port: 0 } }, env, this.queries, gate));
     return port;
   }

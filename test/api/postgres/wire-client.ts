@@ -3,6 +3,8 @@ import { FrontendMessageReader } from "../../../src/api/postgres/frontend-messag
 import { SessionMemory } from "../../../src/api/postgres/memory.ts";
 import { Session, type SessionParts } from "../../../src/api/postgres/session.ts";
 import type { QueriesApi } from "../../../src/db/sql/api.ts";
+import { sizesOf } from "../../../src/kernel/memory-sizes.ts";
+import { MemoryAccount } from "../../../src/runtime/env/memory-account.ts";
 
 /** What a server says about the last column of a statement's first row. */
 export interface Cell {
@@ -69,7 +71,7 @@ export class WireClient {
   }
 }
 
-/** The parts of a session that has any memory, and never waits for its client. */
+/** The parts of a session that has ample memory, and never waits for its client. */
 export function unlimited(): Pick<SessionParts, "memory" | "room"> {
-  return { memory: new SessionMemory({ bytes: 0, bytesMax: Number.POSITIVE_INFINITY }), room: async () => true };
+  return { memory: new SessionMemory(new MemoryAccount(sizesOf())), room: async () => true };
 }

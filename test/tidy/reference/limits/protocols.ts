@@ -33,9 +33,10 @@ import * as tags from "../../../../src/api/s3/settings/tags.ts";
 import * as formData from "../../../../src/api/s3/wire/form-data.ts";
 import * as xml from "../../../../src/api/s3/wire/xml.ts";
 import * as locks from "../../../../src/db/records/locks.ts";
+import { LASTING_SHARE } from "../../../../src/runtime/env/memory-account.ts";
 import { bytes, count, days, fraction, hours, minutes, seconds } from "./format.ts";
 import type { Section } from "./section.ts";
-import { defaultOf, shareOfHeap } from "./values.ts";
+import { defaultOf } from "./values.ts";
 
 export const PROTOCOLS: readonly Section[] = [
   {
@@ -168,8 +169,8 @@ export const PROTOCOLS: readonly Section[] = [
       ["digits of the binary `numeric` parameters of a statement", count(postgresTypes.DIGITS_MAX), "`22P02`"],
       ["prepared statements, and portals, in a session", `${count(postgresMemory.NAMED_MAX)} each`],
       [
-        "memory for the prepared statements, portals and savepoints of all sessions",
-        `${fraction(shareOfHeap("postgresBytes"))} of the heap; half of that for one session`,
+        "memory for the named statements, named portals and savepoints of one session",
+        `${fraction(postgresMemory.NAMED_SHARE * LASTING_SHARE)} of the node's memory account`,
         "`53200`",
       ],
     ],
