@@ -1,9 +1,12 @@
+import { NoMemory } from "../../db/api.ts";
 import { utf8 } from "../../kernel/bytes.ts";
 import { LruMap } from "../../kernel/lru-map.ts";
 import { sizesOf } from "../../kernel/memory-sizes.ts";
 import { Pace } from "../../runtime/async/pace.ts";
 import type { BufferedResponse, Env } from "../../runtime/env/env.ts";
+import type { MemoryClaim } from "../../runtime/env/memory-account.ts";
 import { PLAIN_HEADERS } from "../listener/gateway-port.ts";
+import { heldBody, type Sink } from "../listener/stalled-clients.ts";
 import type { CatalogResult } from "./catalog-sync.ts";
 
 /** A slice ends with the item that reaches this length. A client gets its next slice when it has read the previous one. */
@@ -13,6 +16,8 @@ const READ_CHARS = 2 ** 20;
 const ITEMS_MAX = 200_000;
 /** The fixed overhead of a cache entry. */
 const ENTRY = { bytes: 512, items: 20 } as const;
+/** What a listing takes for each item. The instances themselves belong to the catalog. */
+const ITEM_BYTES = 128;
 
 /** A JSON array or object whose items are encoded only when a client is ready for them. */
 export interface Listing {
@@ -58,7 +63,13 @@ export function headersOf({ index = 1, silenceMs = null }: Partial<CatalogResult
 interface Shared {
   readonly number: number;
   readonly listing: Listing;
+  /** The slices that clients are reading, by the position of their first item. */
+  readonly sending: Map<number, { readonly slice: Slice; readers: number }>;
+  /** Counts the listing and those slices once for all clients, while there are any. */
+  readonly claim: MemoryClaim;
 }
+
+type CacheEnv = Pick<Env, "clock" | "timers" | "memory" | "account">;
 
 interface Slice {
   readonly bytes: Uint8Array;
@@ -76,49 +87,78 @@ export class ResponseCache {
   readonly #beginning: Pace;
   /** A separate queue, so that short responses don't wait behind the slices of long ones. */
   readonly #continuing: Pace;
+  readonly #env: CacheEnv;
   #count = 0;
 
-  constructor(env: Pick<Env, "clock" | "timers" | "memory">) {
+  constructor(env: CacheEnv) {
+    this.#env = env;
     this.#slices = new LruMap(sizesOf(env).consulCacheBytes);
     this.#beginning = new Pace(env);
     this.#continuing = new Pace(env);
   }
 
-  /** @param request everything that the listing depends on, besides the index of `result` */
+  /** Rejects with NoMemory if a response of several slices doesn't fit.
+   *  @param request everything that the listing depends on, besides the index of `result` */
   to(request: string, result: CatalogResult, list: () => Listing): Promise<BufferedResponse | Response> {
     return this.#beginning.run((): BufferedResponse | Response => {
       const key = `${result.index} ${request}`;
       const requestHandle = this.#requests.get(key) ?? {};
       const ofList = this.#listings.get(result.listed) ?? new WeakMap<object, Shared>();
-      const shared = ofList.get(requestHandle) ?? { number: ++this.#count, listing: list() };
+      const shared: Shared = ofList.get(requestHandle) ?? {
+        number: ++this.#count,
+        listing: list(),
+        sending: new Map(),
+        claim: this.#env.account.claim("requests"),
+      };
       this.#listings.set(result.listed, ofList.set(requestHandle, shared));
       this.#requests.set(key, requestHandle, shared.listing.length + ENTRY.items + (key.length >> 4));
-      const [{ bytes, next }, headers] = [this.#sliceOf(shared, 0), headersOf(result)];
-      return next === null ? { status: 200, headers, body: bytes } : new Response(this.#streamOf(shared), { headers });
+      const [slice, headers] = [this.#sliceOf(shared, 0), headersOf(result)];
+      if (slice.next === null) return { status: 200, headers, body: slice.bytes };
+      if (shared.sending.size === 0) {
+        const listingBytes = ITEM_BYTES * shared.listing.length;
+        if (!shared.claim.tryResize(listingBytes + slice.bytes.length)) throw new NoMemory();
+        shared.claim.resize(listingBytes);
+      }
+      return new Response(this.#streamOf(shared), { headers });
     });
   }
 
   #streamOf(shared: Shared): ReadableStream<Uint8Array> {
+    let leave = this.#hold(shared, 0).leave;
     let position: number | null = 0;
-    const send = (stream: ReadableStreamDefaultController<Uint8Array>): void => {
+    const sendNext = ({ send, close }: Sink): void => {
       if (position === null) return;
-      const { bytes, next } = this.#sliceOf(shared, position);
-      position = next;
-      stream.enqueue(bytes);
-      if (next === null) stream.close();
+      const held = this.#hold(shared, position);
+      leave();
+      [leave, position] = [held.leave, held.slice.next];
+      send(held.slice.bytes);
+      if (position === null) close();
     };
-    const cancel = (): void => {
+    const release = (): void => {
       position = null;
+      leave();
     };
-    return new ReadableStream(
-      { pull: (stream) => this.#continuing.run(() => send(stream)), cancel },
-      { highWaterMark: 0 },
-    );
+    return heldBody(this.#env, { pull: (sink) => this.#continuing.run(() => sendNext(sink)), release });
   }
 
-  #sliceOf({ number, listing }: Shared, first: number): Slice {
+  /** Counts a slice until its last reader leaves it. */
+  #hold(shared: Shared, first: number): { readonly slice: Slice; readonly leave: () => void } {
+    const { sending, claim } = shared;
+    const entry = sending.get(first) ?? { slice: this.#sliceOf(shared, first), readers: 0 };
+    const { slice } = entry;
+    sending.set(first, entry);
+    if (++entry.readers === 1) claim.resize(claim.bytes + slice.bytes.length);
+    const leave = (): void => {
+      if (--entry.readers > 0) return;
+      sending.delete(first);
+      claim.resize(sending.size === 0 ? 0 : claim.bytes - slice.bytes.length);
+    };
+    return { slice, leave };
+  }
+
+  #sliceOf({ number, listing, sending }: Shared, first: number): Slice {
     const key = `${number} ${first}`;
-    const known = this.#slices.get(key);
+    const known = sending.get(first)?.slice ?? this.#slices.get(key);
     if (known) return known;
     let [text, position, readChars] = [first === 0 ? listing.open : "", first, 0];
     const isFull = (): boolean => position > first && (text.length >= SLICE_CHARS || readChars >= READ_CHARS);

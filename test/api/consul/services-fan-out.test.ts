@@ -9,12 +9,14 @@ import { present } from "../../../src/kernel/assert.ts";
 import { fromUtf8 } from "../../../src/kernel/bytes.ts";
 import { seededRng } from "../../../src/kernel/rng.ts";
 import { JOBS_PER_TURN } from "../../../src/runtime/async/pace.ts";
+import { MemoryAccount } from "../../../src/runtime/env/memory-account.ts";
 
 const soon: (() => void)[] = [];
 const env = {
   clock: { wallMs: () => 0, monotonicMs: () => 0 },
   timers: { after: () => ({ cancel() {} }), soon: (call: () => void) => void soon.push(call) },
   rng: seededRng(1),
+  account: new MemoryAccount({ accountBytes: 2 ** 20, reserveBytes: 0 }),
 };
 
 /** One turn of the event loop, with what follows from it. */
@@ -59,6 +61,20 @@ it("a list is encoded once for all its readers, and only as far as they have rea
   expect(encoded).toBe(items.length);
   await inTurns(((await inTurns(ask(2))) as Response).text());
   expect(encoded).toBe(2 * items.length);
+});
+
+it("a long list counts once for all its readers until the last has left, and is refused if it doesn't fit", async () => {
+  const account = new MemoryAccount({ accountBytes: 300_000, reserveBytes: 0 });
+  const answers = new ResponseCache({ ...env, account });
+  const items = Array.from({ length: 1_000 }, (_, n) => `${n}`.padEnd(1_000));
+  const listed: Listed[] = [];
+  const ask = (index: number): Promise<unknown> =>
+    answers.to("web", { index, listed, silenceMs: null }, () => arrayOf(items, (item) => item));
+  const [first, ...others] = (await inTurns(Promise.all(Array.from({ length: 50 }, () => ask(1))))) as Response[];
+  await expect(inTurns(ask(2))).rejects.toMatchObject({ slug: "overloaded" });
+  expect(await inTurns(present(first, "a response").json())).toEqual(items);
+  for (const { body } of others) await body?.cancel();
+  expect(account.freeBytes("requests")).toBe(account.bytesMax);
 });
 
 const instanceOf = (name: string, id: string, tags: string[]): Instance => ({
