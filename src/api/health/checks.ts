@@ -14,6 +14,7 @@ import { backgroundFinding } from "./background-work.ts";
 import { countersFinding } from "./counters.ts";
 import { type Finding, found, type MayRead, repairAdvice, warning } from "./finding.ts";
 import { linksFinding } from "./links.ts";
+import { memoryFinding } from "./memory.ts";
 import { electionsFinding, lagFinding, raftStatusOf } from "./raft.ts";
 import { schemasFinding } from "./schemas.ts";
 import { setsFinding } from "./sets.ts";
@@ -48,6 +49,7 @@ const CHECKS: { readonly [name: string]: HealthCheck } = {
   lag: { isOwn: true, look: lagFinding },
   elections: { isOwn: true, look: electionsFinding },
   disk: { isOwn: true, look: diskFinding },
+  memory: { isOwn: true, look: memoryFinding },
   clock: { isOwn: true, look: clock },
   members: { isOwn: false, look: members },
   links: { isOwn: false, look: linksFinding },

@@ -39,7 +39,7 @@ export interface MetricSources {
   readonly config: Pick<Config, "settings">;
   readonly issuers?: Scrape["issuers"];
   readonly invitations?: Scrape["invitations"];
-  readonly env: Pick<Env, "certificates" | "clock" | "memory" | "process" | "spans">;
+  readonly env: Pick<Env, "account" | "certificates" | "clock" | "memory" | "process" | "spans">;
 }
 
 /** Serves `GET /metrics`. Nothing runs in the background: values are read at each scrape. */
@@ -71,6 +71,7 @@ export async function scrape(
     state: plane.state,
     certificates: env.certificates,
     memory: env.memory,
+    account: env.account,
     process,
     spans: env.spans?.figures,
     requests,

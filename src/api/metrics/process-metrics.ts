@@ -7,6 +7,11 @@ const ofProcess =
   ({ process }) =>
     process ? read(process) : null;
 
+const byPart =
+  (figure: "bytes" | "refusals"): Read =>
+  ({ account }) =>
+    account.usage().map((usage) => ({ labels: { part: usage.part }, value: usage[figure] }));
+
 /** The metrics of the process. Names without `starling_` are the standard ones of the Prometheus client libraries. */
 export const PROCESS_METRICS: Metrics = {
   process_start_time_seconds: gauge(
@@ -24,6 +29,15 @@ export const PROCESS_METRICS: Metrics = {
   starling_memory_limit_bytes: gauge(
     "The memory that this node may use, by the source of the limit: setting, cgroup or machine.",
     ({ memory }) => samples("source", memory ? { [memory.source]: memory.limitBytes } : {}),
+  ),
+  starling_memory_account_bytes: gauge(
+    "The size of the account from which all work in progress takes its memory.",
+    ({ account }) => account.bytesMax,
+  ),
+  starling_memory_used_bytes: gauge("The memory that work in progress holds, by part of the account.", byPart("bytes")),
+  starling_memory_refusals_total: counter(
+    "How often work was refused or had to wait because it didn't fit into the account, by part.",
+    byPart("refusals"),
   ),
   process_open_fds: gauge(
     "Open files and connections.",

@@ -70,6 +70,7 @@ export interface Scrape {
   readonly state: PlaneApi["state"];
   readonly certificates: Env["certificates"];
   readonly memory: Env["memory"];
+  readonly account: Pick<Env["account"], "bytesMax" | "usage">;
   /** Undefined in a simulation. */
   readonly process: ProcessFigures | undefined;
   /** Undefined if no request is traced. */
