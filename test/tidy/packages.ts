@@ -232,7 +232,12 @@ export const PACKAGES: Readonly<Record<string, Package>> = {
   "@types/ws": { why: "Types", where: [] },
   "@aws-sdk/client-s3": {
     why: "A real client of the object store",
-    where: ["test/api/gateway/retries.test.ts", "test/e2e/s3-programs.ts", "test/e2e/s3.test.ts"],
+    where: [
+      "test/api/gateway/retries.test.ts",
+      "test/cluster/backup/aws-settings.test.ts",
+      "test/e2e/s3-programs.ts",
+      "test/e2e/s3.test.ts",
+    ],
   },
   "@aws-sdk/lib-storage": { why: "That client's uploads in parts", where: ["test/e2e/s3-programs.ts"] },
   "@aws-sdk/s3-request-presigner": { why: "That client's presigned URLs", where: ["test/e2e/s3.test.ts"] },

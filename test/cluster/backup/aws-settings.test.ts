@@ -1,3 +1,4 @@
+import { S3Client } from "@aws-sdk/client-s3";
 import { expect, it } from "vitest";
 import {
   type AwsSettings,
@@ -43,6 +44,16 @@ it.each([
 ])("with %j, the endpoint is %s", (environment, host) => {
   const { endpoint, isBucketInHost } = settingsOf({ ...KEYS, ...environment });
   expect([endpoint.host, isBucketInHost]).toEqual([host, host.startsWith("birds.")]);
+});
+
+it("each partition of AWS has the host that AWS' library computes", () => {
+  const { endpointProvider } = new S3Client({ region: "us-east-1" }).config;
+  const isolated = ["us-iso-east-1", "us-isob-east-1", "us-isof-south-1", "eu-isoe-west-1"];
+  for (const Region of ["eu-central-1", "us-gov-west-1", "cn-north-1", "eusc-de-east-1", ...isolated])
+    for (const UseDualStack of [false, true]) {
+      const { endpoint } = settingsOf({ ...KEYS, AWS_REGION: Region, AWS_USE_DUALSTACK_ENDPOINT: `${UseDualStack}` });
+      expect(endpoint.host).toBe(endpointProvider({ Region, UseDualStack }).url.host);
+    }
 });
 
 it("keys in variables come first, also beside a role or a profile that is missing", () => {

@@ -40,6 +40,16 @@ const WEB_IDENTITY_VARIABLES = ["AWS_WEB_IDENTITY_TOKEN_FILE", "AWS_ROLE_ARN"];
 const ROLE_ENTRIES = ["role_arn", "credential_process", "sso_session", "sso_start_url", "login_session"];
 /** A profile's `role_arn` needs one of these, to prove who assumes the role. */
 const ROLE_SOURCES = ["source_profile", "credential_source", "web_identity_token_file"];
+/** The partitions of AWS that have a domain of their own, by the prefix of their regions. AWS' library has this table too, but only
+ *  nodes that use a role load the library. */
+const DOMAINS = [
+  ["cn-", "amazonaws.com.cn"],
+  ["eusc-", "amazonaws.eu"],
+  ["us-iso-", "c2s.ic.gov"],
+  ["us-isob-", "sc2s.sgov.gov"],
+  ["us-isof-", "csp.hci.ic.gov"],
+  ["eu-isoe-", "cloud.adc-e.uk"],
+] as const;
 const GIVE_KEYS =
   "set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY in the environment, or name a file of keys in AWS_SHARED_CREDENTIALS_FILE";
 
@@ -138,7 +148,8 @@ function amazonsEndpoint(region: string, fipsBucket: string | null, isDualStack:
   if (/[._]/.test(fipsBucket ?? ""))
     throw badSetting("with AWS_USE_FIPS_ENDPOINT, the name of a bucket can't have a dot or an underscore");
   const service = `${fipsBucket === null ? "s3" : `${fipsBucket}.s3-fips`}${isDualStack ? ".dualstack" : ""}`;
-  return new URL(`https://${service}.${region}.amazonaws.com${region.startsWith("cn-") ? ".cn" : ""}`);
+  const domain = DOMAINS.find(([prefix]) => region.startsWith(prefix))?.[1] ?? "amazonaws.com";
+  return new URL(`https://${service}.${region}.${domain}`);
 }
 
 /** The entries of the chosen profile in both files, with those of its section `services`. */
