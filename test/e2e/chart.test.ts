@@ -96,6 +96,26 @@ it.skipIf(!hasHelm)("both services keep a Redis client at its pod for as long as
   expect(services.map(({ spec }) => spec.sessionAffinityConfig.clientIP.timeoutSeconds)).toEqual([86_400, 86_400]);
 });
 
+it.skipIf(!hasHelm)("at EKS, annotations keep a client at its pod, because sessionAffinity is refused there", () => {
+  const publicOf = (loadBalancer: object, version = "v1.34.2-eks-b3126f4") => {
+    const objects = render({ gateways, loadBalancer }, CHART, ["--kube-version", version]);
+    const { metadata, spec } = objects.find((one) => one.metadata.name === "birds-public");
+    return { ...metadata.annotations, affinity: spec.sessionAffinity };
+  };
+  const attributes = "service.beta.kubernetes.io/aws-load-balancer-target-group-attributes";
+  const sticky = "stickiness.enabled=true,stickiness.type=source_ip";
+  const publish = ["consul"];
+  expect(publicOf({ publish })).toEqual({
+    "service.beta.kubernetes.io/aws-load-balancer-type": "external",
+    [attributes]: sticky,
+  });
+  expect(publicOf({ publish, annotations: { [attributes]: "a=1" } })[attributes]).toBe(`a=1,${sticky}`);
+  expect(publicOf({ publish: ["s3"] })).toEqual({});
+  expect(publicOf({ publish }, "v1.34.2")).toEqual({ affinity: "ClientIP" });
+  expect(publicOf({ publish, affinity: "none" }, "v1.34.2")).toEqual({});
+  expect(() => publicOf({ publish, affinity: "ClientIP" })).toThrow("loadBalancer.affinity must be");
+});
+
 it.skipIf(!hasHelm)("by default, a node takes its zone from its pod's label, and needs no permissions", () => {
   const objects = render({});
   const fieldRef = { fieldPath: "metadata.labels['topology.kubernetes.io/zone']" };

@@ -34,6 +34,11 @@ loadBalancer:
   # The networks that may connect. Required for whatever answers without a token, such as dns and hkp.
   sourceRanges: []
   annotations: {}
+  # How a published redis or consul port keeps each client at one pod. `auto` is `aws` at EKS, and `service` elsewhere.
+  # `service`: by sessionAffinity, which the controllers of some clouds refuse.
+  # `aws`: by annotations for the AWS Load Balancer Controller, which must be installed.
+  # `none`: not at all, unless your annotations do it.
+  affinity: auto
 # More settings, such as STARLING_BACKUP_TO: s3://backups/birds
 # A gateway that is bound here is on, too, at the port that you name: STARLING_S3_BIND: 0.0.0.0:9443
 # The gateway dns needs the networks that may send queries: STARLING_DNS_NETWORKS: 10.0.0.0/8

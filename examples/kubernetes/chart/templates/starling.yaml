@@ -136,19 +136,38 @@ spec:
     {{- end }}
 ---
 {{- if $published }}
+{{- $annotations := default dict $balancer.annotations | deepCopy }}
+{{- $affinity := default "auto" $balancer.affinity }}
+{{- if not (has $affinity (list "auto" "service" "aws" "none")) }}
+{{- fail "loadBalancer.affinity must be auto, service, aws or none" }}
+{{- end }}
+{{- /* A service belongs to the node at which it registered, and the connections of a Redis client must see each other's writes. */}}
+{{- if not (or (has "consul" $balancer.publish) (has "redis" $balancer.publish)) }}
+{{- $affinity = "none" }}
+{{- else if eq $affinity "auto" }}
+{{- $affinity = ternary "aws" "service" (contains "-eks-" .Capabilities.KubeVersion.Version) }}
+{{- end }}
+{{- if eq $affinity "aws" }}
+{{- /* The built-in controller of EKS refuses sessionAffinity, and has no substitute. This type leaves the service to one that has. */}}
+{{- $annotations = merge $annotations (dict "service.beta.kubernetes.io/aws-load-balancer-type" "external") }}
+{{- $key := "service.beta.kubernetes.io/aws-load-balancer-target-group-attributes" }}
+{{- $attributes := get $annotations $key }}
+{{- if not (contains "stickiness.enabled" $attributes) }}
+{{- $_ := set $annotations $key (list $attributes "stickiness.enabled=true,stickiness.type=source_ip" | compact | join ",") }}
+{{- end }}
+{{- end }}
 # For clients outside of Kubernetes.
 apiVersion: v1
 kind: Service
 metadata:
   name: {{ $name }}-public
   labels: {{ $labels }}
-  annotations: {{ default dict $balancer.annotations | toJson }}
+  annotations: {{ toJson $annotations }}
 spec:
   type: LoadBalancer
   # Keeps the clients' addresses, by which dns.networks, limits and the audit log go.
   externalTrafficPolicy: Local
-  {{- if or (has "consul" $balancer.publish) (has "redis" $balancer.publish) }}
-  # A service belongs to the node at which it registered, and the connections of a Redis client must see each other's writes.
+  {{- if eq $affinity "service" }}
   sessionAffinity: ClientIP
   # The longest time that Kubernetes allows. Its default is three hours.
   sessionAffinityConfig: { clientIP: { timeoutSeconds: 86400 } }
