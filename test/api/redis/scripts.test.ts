@@ -41,7 +41,6 @@ const STOPPED: readonly (readonly [script: string, reason: RegExp])[] = [
   ["local s = 'x' while true do pcall(function() s = s .. s end) end", MEMORY],
   ["local s, t = string.rep('x', 1e5), {} for i = 1, 170 do t[i] = s end return t", /reply has more|memory/],
   ["local t = {} for i = 1, 180000 do t[i] = i end return t", /reply has more|steps/],
-  ["local function f() pcall(f) end f()", NESTING],
   ["return string.find(string.rep('a', 3e5), string.rep('a?', 3e5))", NESTING],
 ];
 
@@ -64,6 +63,21 @@ it("a script that exceeds a limit is stopped and writes nothing, and the next sc
     ).toEqual([like(/stack overflow/), like(/^-ERR too-many-items/), like(/at most 262144 bytes/), 0]);
     const deep = await client.send(evalOf("local t = {} t[1] = t return t"));
     expect(JSON.stringify(deep)).toBe(`${"[".repeat(64)}"-ERR reached lua stack limit"${"]".repeat(64)}`);
+  }));
+
+it("seeds beyond 32 bits give different numbers, cjson reads 1,000 levels, and NOSCRIPT has Redis' text", () =>
+  atOneNode(async (client) => {
+    const draw = (seed: number): string[] => evalOf(`math.randomseed(${seed}) return math.random(1e9)`);
+    const [late, later, low] = await client.pipeline(draw(2 ** 40 + 5), draw(2 ** 40 + 6), draw(5));
+    expect([late === later, late]).toEqual([false, low]);
+    expect(
+      await client.pipeline(
+        evalOf("return struct.pack('>I4', 2^32 + 258)"),
+        evalOf("redis.debug(redis.breakpoint()) return #cjson.encode(cjson.decode(('['):rep(1e3) .. (']'):rep(1e3)))"),
+        evalOf("local function f() pcall(f) end f() return 1"),
+        `EVALSHA ${"f".repeat(40)} 0`,
+      ),
+    ).toEqual(["\0\0\x01\x02", 2_000, 1, "-NOSCRIPT No matching script. Please use EVAL."]);
   }));
 
 it("the clock stops a script whose steps are slow", async () => {

@@ -80,6 +80,8 @@ function normalized(command: Command, reply: Value): unknown {
     const isOfServer = (at: number): boolean => ["server", "version", "id", "modules"].includes(String(items[at - 1]));
     return [reply instanceof Map, items.filter((_, at) => !isOfServer(at))];
   }
+  // Redis has this sentence, and Valkey doesn't.
+  if (typeof reply === "string") return reply.replace(/^(-NOSCRIPT .*) Please use EVAL\.$/, "$1");
   if (!Array.isArray(reply)) return reply;
   if (UNORDERED.includes(name)) return reply.toSorted();
   if (name === "hgetall") return pairsOf(reply);

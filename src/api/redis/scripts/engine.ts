@@ -63,11 +63,14 @@ declare const WebAssembly: {
 };
 
 const PAGE_BYTES = 2 ** 16;
-/** Facts of the pinned module, which the constructor checks: its import `_abort_js`, and the top of its 64 KiB stack. A
- *  real abort traps right after that call, so the import is free to refill the steps. */
-const [ABORT_IMPORT, STACK_TOP] = [9, 96800];
+/** Facts of the pinned module, which the constructor checks: its import `_abort_js`, and the size of its memory. A real
+ *  abort traps right after that call, so the import is free to refill the steps. */
+const [ABORT_IMPORT, MEMORY_BYTES] = [9, 64 * 2 ** 20];
+/** The module's own stack of 64 KiB is too small for the 1,000 levels that `cjson` allows. So the stack is moved to the
+ *  end of the memory, above the heap. */
+const STACK_BOTTOM = MEMORY_BYTES - 3 * PAGE_BYTES;
 /** Functions that call no others use some stack without moving the pointer. */
-const STACK_FLOOR = STACK_TOP - PAGE_BYTES + 2_048;
+const STACK_FLOOR = STACK_BOTTOM + 2_048;
 /** The module reports to the host after this many steps. */
 const REFILL_STEPS = 50_000;
 /** The cost of work outside the module: a call of the host, and an error, which unwinds by an exception. */
@@ -96,9 +99,9 @@ export class Engine {
     const env = { ...Object.fromEntries(names.map((name) => [name, refuse])), ...this.#imports() };
     const wasm = new WebAssembly.Instance(module, { env, wasi_snapshot_preview1: env }).exports;
     [this.#wasm, this.#memory] = [wasm, Buffer.from(wasm.memory.buffer)];
-    const stackTop = wasm.emscripten_stack_get_current();
-    if (names[ABORT_IMPORT] !== "_abort_js" || stackTop !== STACK_TOP)
-      throw new Error(`lua-redis-wasm has changed: its stack is at ${stackTop}, and it imports ${names}`);
+    if (names[ABORT_IMPORT] !== "_abort_js" || this.#memory.length !== MEMORY_BYTES)
+      throw new Error(`lua-redis-wasm has changed: its memory has ${this.#memory.length} bytes, and it imports ${names}`);
+    wasm._emscripten_stack_restore(MEMORY_BYTES);
     wasm.__wasm_call_ctors();
     wasm.set_limits(2 ** 32 - 1, 0, 0);
     wasm.init();
@@ -121,7 +124,8 @@ export class Engine {
     } finally {
       this.#memory.fill(0, this.#snapshot.copy(this.#memory), wasm.pages.value * PAGE_BYTES);
       [wasm.pages.value, wasm.steps.value] = [this.#snapshot.length / PAGE_BYTES, REFILL_STEPS];
-      wasm._emscripten_stack_restore(STACK_TOP);
+      this.#memory.fill(0, STACK_BOTTOM);
+      wasm._emscripten_stack_restore(MEMORY_BYTES);
     }
   }
 
@@ -129,7 +133,7 @@ export class Engine {
     return {
       _abort_js: () => this.#refill(),
       emscripten_resize_heap: (bytes: number) => {
-        const { memoryBytes } = this.#host;
+        const memoryBytes = Math.min(this.#host.memoryBytes, STACK_BOTTOM);
         if (bytes >>> 0 > memoryBytes) throw new Stopped(`it needs more than ${memoryBytes} bytes of memory`);
         this.#wasm.pages.value = Math.ceil(bytes / PAGE_BYTES);
         return 1;

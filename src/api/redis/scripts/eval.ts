@@ -40,7 +40,7 @@ function countOfKeys([, count = "", ...rest]: Words): number {
 
 function noScript(args: Words): never {
   if (args[0]?.length === 40) countOfKeys(args);
-  throw new ReplyError("NOSCRIPT No matching script.");
+  throw new ReplyError("NOSCRIPT No matching script. Please use EVAL.");
 }
 
 function evaluate(words: Words, program: Program, isReadOnly: boolean): Reply {

@@ -38,10 +38,29 @@ local function digitsOf(n, kind)
   return (gsub(format("%" .. kind .. "%08" .. kind, floor(n / 2^32) % 2^32, n % 2^32), "^0+(.)", "%1"))
 end
 
+-- Where C takes an int, Redis keeps the low 32 bits of a number, and the engine would take the nearest int. Positions
+-- and counts are left to the engine.
+local function lowBits(value)
+  local n = toNumber(value or "")
+  if not n or n < 2^31 and n >= -2^31 then return value end
+  n = (n < 0 and -floor(-n) or floor(n)) % 2^32
+  return n ~= n and 0 or n < 2^31 and n or n - 2^32
+end
+
+local random, randomseed = math.random, math.randomseed
+function math.randomseed(seed) randomseed(lowBits(seed)) end
+function math.random(...)
+  local from, to = ...
+  if to then return random(lowBits(from), lowBits(to), select(3, ...)) end
+  if from then return random(lowBits(from)) end
+  return random(...)
+end
+
 function string.format(text, ...)
   local args, count, at = {...}, select("#", ...), 0
   text = type(text) ~= "string" and text or gsub(text, "%%([-+ #0]*)(%d?%d?)(%.?%d?%d?)(.)", function(flags, width, least, kind)
     if kind ~= "%" then at = at + 1 end
+    if kind == "c" then args[at] = lowBits(args[at]) end
     local n = find("diuoxX", kind, 1, true) and toNumber(args[at] or "")
     if not n or n < 2^31 and n >= (find("di", kind) and -2^31 or 0) then return end
     local sign, digits = match(digitsOf(n, kind), "(-?)(.*)")
@@ -61,6 +80,16 @@ function tonumber(...)
   n = 0
   for digit in string.gmatch(gsub(text, base == 16 and "0[xX]" or "^", ""), "%w") do n = n * base + toNumber(digit, base) end
   return n
+end
+
+local pack = struct.pack
+function struct.pack(layout, ...)
+  local args, at = {...}, 0
+  for kind in string.gmatch(layout, "[bBhHiIfdcs]") do
+    at = at + 1
+    if find("bBhHiI", kind) then args[at] = lowBits(args[at]) end
+  end
+  return pack(layout, unpack(args, 1, select("#", ...)))
 end
 
 for name, original in pairs(struct) do
@@ -140,6 +169,9 @@ end
 redis.REPL_NONE, redis.REPL_AOF, redis.REPL_SLAVE, redis.REPL_REPLICA, redis.REPL_ALL = 0, 1, 2, 2, 3
 redis.REDIS_VERSION, redis.REDIS_VERSION_NUM = "7.2.0", 0x070200
 function redis.replicate_commands() return true end
+-- As in Redis outside its debugger.
+function redis.debug() end
+function redis.breakpoint() return false end
 function redis.set_repl(...)
   if select("#", ...) ~= 1 then fail("server.set_repl() requires one argument.") end
   if ... ~= 3 then fail("Starling stores and replicates every write, so set_repl takes only REPL_ALL") end
@@ -197,7 +229,7 @@ function __run()
   local script, problem = loadstring(source, "@user_script")
   if not script then return {"syntax", problem} end
   if seed == "" then return {"_", 0} end
-  math.randomseed(seed)
+  randomseed(seed)
   local ok, result = xpcall(script, located)
   if not ok then return {"failed", result[1] or result, result[2] or ""} end
   flatten(result, 1)
