@@ -95,7 +95,7 @@ export class ClientWrites {
     });
   }
 
-  async runProgram({ keys, run }: Program): Promise<WriteResult[]> {
+  async runProgram({ keys, mayLoad, run }: Program): Promise<WriteResult[]> {
     const { escrow, expiryFilter, ofNode } = this.#parts;
     for (const { bucket } of keys) this.#options.owners.mustServe(bucket);
     // Nobody knows yet whether the program sets a TTL.
@@ -109,7 +109,12 @@ export class ClientWrites {
         rows.write(request);
       },
     });
-    const writes = await escrow.runProgram({ keys, run: (rows) => run(admitting(rows)) });
+    const writes = await escrow.runProgram({
+      keys,
+      // Without keys, the checks above have not been made.
+      mayLoad: (key) => keys.length > 0 && !this.#forwardedReads.has(key) && mayLoad(key),
+      run: (rows) => run(admitting(rows)),
+    });
     return writes.map(({ accepted }) => resultOf(accepted, expiryFilter));
   }
 }

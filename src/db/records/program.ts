@@ -1,9 +1,10 @@
 import { EMPTY_ROW } from "../../../crdt/index.ts";
 import { InputError } from "../../kernel/assert.ts";
-import { type ProgramRows, Unavailable } from "../../replica/api.ts";
+import { type ProgramRows, Unavailable, type WriteResult } from "../../replica/api.ts";
 import { countSetupSteps } from "../../runtime/async/counted-work.ts";
+import { Mutex } from "../../storage/mutex.ts";
 import type { RowKey } from "../../storage/store.ts";
-import { writeLevel } from "../consistency/levels.ts";
+import { type WriteLevel, writeLevel } from "../consistency/levels.ts";
 import { isReadable, mustBeReadable } from "../consistency/readiness.ts";
 import { isPlain, meetSession } from "../consistency/session.ts";
 import type { Context } from "../context.ts";
@@ -11,32 +12,38 @@ import { withoutFiles } from "../files/file-writes.ts";
 import { checkKey } from "../keys.ts";
 import { type LocalShard, partitionOfKey } from "../local-shard.ts";
 import { mustBeTogether } from "./colocation.ts";
-import { refusingSetsInUse, type SetsInUse, setsInUse } from "./set-creation.ts";
+import { needsLookup, refusingSetsInUse, type SetsInUse, setsInUse } from "./set-creation.ts";
 import { awaitLevel, requestOf, stateOf, type Update, writeOf } from "./update.ts";
 
 // An atomic read-modify-write over several records of one shard, for requests whose next step depends on the results
 // of earlier steps, such as a script. The program runs inside the writer, so nothing comes between its steps, and its
 // writes appear together at every node.
+//
+// The writer loads undeclared keys by itself. Only a key that first needs a response of another node ends the attempt,
+// because the writer can't wait for that. The next attempt prepares that key.
 
 /** The most keys of a program, declared or not. */
 const KEYS_MAX = 10_000;
-/** How often a program may run. Each run loads all undeclared keys that the run before it has named. */
-const RUNS_MAX = 8;
+/** How many attempts prepare just the keys that are known, and how many more follow if those keys keep changing. */
+const ATTEMPTS = { usual: 2, contended: 6 };
 /** About what an update costs (runtime/async/counted-work.ts), so that many long programs leave turns to other work. */
 const UPDATE_STEPS = 1_000;
 
 export interface RecordProgram<T> {
   readonly bucket: string;
-  /** The keys that are loaded before the first run. */
+  /** The declared keys. */
   readonly keys: readonly string[];
+  /** The other keys that it has used so far. `runProgram` updates this set, so that a further call needs fewer runs. */
+  readonly undeclared: Set<string>;
   /** The key by which the program was routed to this shard. */
   readonly routedBy: RowKey;
-  /** If it throws, nothing is written. It may run more than once, and only the last run counts. */
+  /** If it throws, nothing is written. It may run more than once, and only the last run counts. With the same records
+   *  and the same time, it must use the same keys. */
   run(records: ProgramRecords): T;
 }
 
 export interface ProgramRecords
-  extends Pick<ProgramRows, "nowMs" | "versionOf" | "countWrites" | "atomically" | "abort"> {
+  extends Pick<ProgramRows, "nowMs" | "isRepeated" | "versionOf" | "countWrites" | "atomically" | "abort"> {
   /** Calls `decide` once, and writes its change. Throws what `decide` throws, or the refusal of this update, which has
    *  then written nothing. A failure of the replica, too many writes or a key of another shard abort the program. */
   update(update: Pick<Update, "key" | "ops" | "decide">): void;
@@ -50,38 +57,75 @@ export interface ProgramResult<T> {
   readonly unmet: Error | undefined;
 }
 
+/** The programs of a replica whose keys have changed during a lookup. They take turns, so that they don't keep changing
+ *  each other's keys. */
+const contenders = new WeakMap<LocalShard["replica"], Mutex>();
+
 /** Rejects if the program was aborted. A program that writes nothing needs no right to write. */
 export async function runProgram<T>(
   local: LocalShard,
   context: Context,
-  { bucket, keys: declared, routedBy, run }: RecordProgram<T>,
+  program: RecordProgram<T>,
 ): Promise<ProgramResult<T>> {
-  const keys = new Set(declared);
+  const { bucket, undeclared } = program;
+  const repeat = async (attempts: number, isLevelMet: boolean): Promise<Committed<T> | null> => {
+    let committed: Committed<T> | null = null;
+    for (let left = attempts; left > 0 && !committed; left--)
+      committed = await attempt(local, context, program, isLevelMet);
+    return committed;
+  };
   if (!isReadable(local)) await mustBeReadable(local);
-  for (let runs = 0; runs < RUNS_MAX; runs++) {
-    if (!isPlain(local, context, bucket)) await meetReadLevel(local, context, bucket, keys);
-    const loaded = Array.from(keys, (key) => ({ bucket, key }));
-    const lookup = setsInUse(local, context, loaded);
-    const inUse = lookup && (await lookup);
-    const scope: Scope = { local, context, bucket, keys, routedBy, inUse, missing: new Set() };
-    let value: T;
-    const runOnce = (rows: ProgramRows): void => {
-      value = run(recordsOf(scope, rows));
-      if (scope.missing.size > 0) rows.abort(new Error("the program has used keys that were not loaded"));
-    };
-    const written = await local.replica.runProgram({ keys: loaded, run: runOnce }).then(
-      (results) => ({ results, value }),
-      (error: unknown) => (scope.missing.size > 0 ? null : Promise.reject(error)),
-    );
-    if (written) {
-      const { awaited } = scope;
-      return { value: written.value, unmet: awaited && (await awaitLevel(local, awaited, written.results)) };
-    }
-    for (const key of scope.missing) keys.add(key);
+  let committed = await repeat(ATTEMPTS.usual, isPlain(local, context, bucket));
+  if (!committed) {
+    await meetSession(local, context, { bucket });
+    const again = (): Promise<Committed<T> | null> => repeat(ATTEMPTS.contended, true);
+    const hasLookups = undeclared.values().some((key) => needsLookup(local, context, { bucket, key }));
+    committed = await (hasLookups ? contenders.getOrInsert(local.replica, new Mutex()).run(again) : again());
   }
-  throw new InputError(
-    "too-many-items",
-    `after ${RUNS_MAX} runs, the script still uses new keys that it doesn't declare: declare its keys`,
+  if (!committed)
+    throw new Unavailable("contended", "the keys of this script change faster than they can be prepared: try again");
+  const { value, awaited, results } = committed;
+  return { value, unmet: awaited && (await awaitLevel(local, awaited, results)) };
+}
+
+interface Committed<T> {
+  readonly value: T;
+  readonly results: readonly WriteResult[];
+  /** Undefined if nothing was written. */
+  readonly awaited: WriteLevel | undefined;
+}
+
+/** Null if the program has used a key that the writer couldn't load.
+ *  @param isLevelMet true if all partitions meet the bucket's read level */
+async function attempt<T>(
+  local: LocalShard,
+  context: Context,
+  { bucket, keys: names, undeclared, routedBy, run }: RecordProgram<T>,
+  isLevelMet: boolean,
+): Promise<Committed<T> | null> {
+  const declared = new Set(names);
+  const keys = [...declared, ...undeclared].map((key) => ({ bucket, key }));
+  const met = isLevelMet ? null : await meetReadLevel(local, context, bucket, keys);
+  const lookup = setsInUse(local, context, keys);
+  const inUse = lookup && (await lookup);
+  const mayLoad = (key: RowKey): boolean =>
+    (met?.has(partitionOfKey(local, key)) ?? true) && !needsLookup(local, context, key);
+  let scope: Scope | undefined;
+  let value: T;
+  const runOnce = (rows: ProgramRows): void => {
+    scope = { local, context, bucket, declared, routedBy, inUse, undeclared: new Set(), isComplete: true };
+    try {
+      value = run(recordsOf(scope, rows));
+    } finally {
+      if (!scope.isComplete) {
+        undeclared.clear();
+        for (const key of scope.undeclared) undeclared.add(key);
+      }
+    }
+  };
+  return local.replica.runProgram({ keys, mayLoad, run: runOnce }).then(
+    (results) => ({ value, results, awaited: scope?.awaited }),
+    (error: unknown) => (scope?.isComplete === false ? null : Promise.reject(error)),
   );
 }
 
@@ -90,17 +134,19 @@ interface Scope {
   readonly local: LocalShard;
   readonly context: Context;
   readonly bucket: string;
-  readonly keys: ReadonlySet<string>;
+  readonly declared: ReadonlySet<string>;
   readonly routedBy: RowKey;
   readonly inUse: SetsInUse | null;
-  /** Keys that the run has used, and that were not loaded. If there are any, the run is discarded. */
-  readonly missing: Set<string>;
+  /** The other keys that the run has used. */
+  readonly undeclared: Set<string>;
+  /** False if one of them was not loaded. The run is then discarded. */
+  isComplete: boolean;
   /** Set by the first write. */
-  awaited?: ReturnType<typeof writeLevel>;
+  awaited?: WriteLevel;
 }
 
 function recordsOf(scope: Scope, rows: ProgramRows): ProgramRecords {
-  const { nowMs, versionOf, countWrites, atomically, abort } = rows;
+  const { nowMs, isRepeated, versionOf, countWrites, atomically, abort } = rows;
   const update: ProgramRecords["update"] = (step) => {
     try {
       applyUpdate(scope, rows, step);
@@ -113,7 +159,7 @@ function recordsOf(scope: Scope, rows: ProgramRows): ProgramRecords {
     scope.context.caller.mustRecord("read", scope.bucket, key);
     return rows.watch({ bucket: scope.bucket, key });
   };
-  return { nowMs, versionOf, countWrites, atomically, abort, update, watch };
+  return { nowMs, isRepeated, versionOf, countWrites, atomically, abort, update, watch };
 }
 
 function applyUpdate(scope: Scope, rows: ProgramRows, update: Parameters<ProgramRecords["update"]>[0]): void {
@@ -122,8 +168,7 @@ function applyUpdate(scope: Scope, rows: ProgramRows, update: Parameters<Program
   countSetupSteps(UPDATE_STEPS);
   checkKey(key, local.config.limits.keyBytes);
   const request = requestOf(local, context, bucket, update);
-  const isLoaded = scope.keys.has(key);
-  if (!isLoaded) noteMissing(scope, rows, key);
+  const isLoaded = scope.declared.has(key) || useUndeclared(scope, rows, key);
   // The run continues as if the record were absent, so that it finds all such keys at once.
   const current = isLoaded ? rows.read(request) : { row: EMPTY_ROW };
   const change = update.decide(stateOf(current, local.policies.of(bucket, key), rows.nowMs));
@@ -133,24 +178,30 @@ function applyUpdate(scope: Scope, rows: ProgramRows, update: Parameters<Program
   rows.write(withoutFiles(refusingSetsInUse(scope.inUse, write)));
 }
 
-function noteMissing({ local, bucket, keys, routedBy, missing }: Scope, rows: ProgramRows, key: string): void {
+/** Returns whether the record is loaded. */
+function useUndeclared(scope: Scope, rows: ProgramRows, key: string): boolean {
+  const { local, bucket, declared, routedBy, undeclared } = scope;
   try {
     mustBeTogether(local, "the keys of a script", [routedBy, { bucket, key }]);
-    if (!missing.has(key) && keys.size + missing.size >= KEYS_MAX)
+    if (!undeclared.has(key) && declared.size + undeclared.size >= KEYS_MAX)
       throw new InputError("too-many-items", `a script uses at most ${KEYS_MAX} keys`);
   } catch (error) {
     rows.abort(error);
   }
-  missing.add(key);
+  const isLoaded = rows.isLoaded({ bucket, key });
+  undeclared.add(key);
+  scope.isComplete &&= isLoaded;
+  return isLoaded;
 }
 
-/** Any key may be read, so each must meet the bucket's read level. */
+/** Any key may be read, so each must meet the bucket's read level. Resolves with their partitions. */
 async function meetReadLevel(
   local: LocalShard,
   context: Context,
   bucket: string,
-  keys: ReadonlySet<string>,
-): Promise<void> {
-  const partitions = new Set(Array.from(keys, (key) => partitionOfKey(local, { bucket, key })));
+  keys: readonly RowKey[],
+): Promise<ReadonlySet<number>> {
+  const partitions = new Set(keys.map((key) => partitionOfKey(local, key)));
   await Promise.all(Array.from(partitions, (id) => meetSession(local, context, { bucket, partition: () => id })));
+  return partitions;
 }

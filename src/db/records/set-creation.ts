@@ -37,11 +37,15 @@ const idOf = ({ bucket, key }: RowKey): string => `${bucket}/${key}`;
 export function setsInUse(local: LocalShard, context: Context, records: readonly RowKey[]): Promise<SetsInUse> | null {
   const { state } = local.plane;
   if (!state || !context.caller.hasKeyRules) return null;
-  const rules = setRulesOf(state);
-  const isSet = ({ bucket, key }: RowKey): boolean =>
-    rules.some((rule) => rule.bucket === bucket && rule.sets === folderOf(key));
-  const sets = records.filter((record) => isSet(record) && mayOnlyCreate(context.caller, record));
-  return sets.length === 0 ? null : lookUp(local, context, rules, sets);
+  const sets = records.filter((record) => needsLookup(local, context, record));
+  return sets.length === 0 ? null : lookUp(local, context, setRulesOf(state), sets);
+}
+
+/** True if `setsInUse` would look up this record. */
+export function needsLookup({ plane: { state } }: LocalShard, { caller }: Context, record: RowKey): boolean {
+  if (!state || !caller.hasKeyRules) return false;
+  const isSet = setRulesOf(state).some(({ bucket, sets }) => bucket === record.bucket && sets === folderOf(record.key));
+  return isSet && mayOnlyCreate(caller, record);
 }
 
 /** Extends a write's validator to refuse the creation of a set that is in use. */

@@ -197,7 +197,7 @@ export class EscrowTransfers {
 
   /** Like `Pipeline.runProgram`. If this node's share is too small for a write, the program runs again with what other
    *  nodes give. Only if that is too little, the program sees the refusal. */
-  async runProgram({ keys, run }: Program): Promise<ProgramWrite[]> {
+  async runProgram({ keys, mayLoad, run }: Program): Promise<ProgramWrite[]> {
     const { pipeline, env } = this.#options;
     const untilMs = env.clock.monotonicMs() + FIND_MS;
     const exhausted = new Set<string>();
@@ -217,7 +217,7 @@ export class EscrowTransfers {
     for (;;) {
       const { wasCaughtUp } = pipeline.runs;
       try {
-        const writes = await pipeline.runProgram({ keys, run: (rows) => run(stoppingIfShort(rows)) });
+        const writes = await pipeline.runProgram({ keys, mayLoad, run: (rows) => run(stoppingIfShort(rows)) });
         for (const { request, accepted } of writes) this.#afterWrite(request, accepted);
         return writes;
       } catch (error) {

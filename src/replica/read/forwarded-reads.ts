@@ -37,6 +37,10 @@ export class ForwardedReads {
     return this.#shown.size > 0;
   }
 
+  has(key: RowKey): boolean {
+    return this.#shown.has(rowId(key));
+  }
+
   note(key: RowKey, seen: PartitionSeen): void {
     this.#untilMs = this.#clock.monotonicMs() + REMEMBERED_MS;
     this.#shown.set(rowId(key), { seen, untilMs: this.#untilMs }, 1);

@@ -39,6 +39,7 @@ import { writeForClient } from "./client-write.ts";
 import { type EarlyMemory, entryWeight } from "./early-memory.ts";
 import { isIncrement } from "./folded-counters.ts";
 import { writeForGc } from "./gc-write.ts";
+import { RowsTooHeavy } from "./heavy-jobs.ts";
 import {
   type Accepted,
   type BatchJob,
@@ -51,7 +52,7 @@ import {
 import { type Author, writeOwn } from "./local-write.ts";
 import { writeForMigration } from "./migration-write.ts";
 import type { OwnActors } from "./own-actors.ts";
-import { type ProgramTrial, tryProgram } from "./program-trial.ts";
+import { MissingRows, type ProgramRun, type ProgramTrial, tryProgram } from "./program-trial.ts";
 import { dropIfStopped, dropStoppedEarly, EntryFailed, quarantine } from "./quarantine.ts";
 import { ReceiptReader } from "./receipt-reader.ts";
 import type { Transaction, WorkingRow } from "./transaction.ts";
@@ -138,8 +139,7 @@ export class Planner {
     for (const job of steps) {
       if (job.kind === "entries") completions.push(this.#receive(batch, job));
       else if (job.kind === "program") {
-        while (this.#turns.pause) await this.#turns.pause;
-        const result = this.#turns.run(() => this.#runProgram(batch, job.program));
+        const result = await this.#loadAndRun(batch, job.program);
         completions.push(() => job.done(result));
       } else {
         const writing = this.#write(batch, job);
@@ -326,12 +326,34 @@ export class Planner {
     }
   }
 
-  #runProgram(batch: Transaction, program: Program): ProgramWrite[] | Error {
-    const nowMs = batch.context.expiryFilter.nowMs();
+  /** Repeats a program until it has all records that it uses. Neither a write nor the clock comes between two runs, so
+   *  each run gets further than the last, even if it computes its keys from what it reads. */
+  async #loadAndRun(batch: Transaction, program: Program): Promise<ProgramWrite[] | Error> {
+    const ids = program.keys.map(rowId);
+    let nowMs: number | undefined;
+    for (let isRepeated = false; ; isRepeated = true) {
+      while (this.#turns.pause) await this.#turns.pause;
+      nowMs ??= batch.context.expiryFilter.nowMs();
+      const run = { program, ids, nowMs, isRepeated };
+      const result = this.#turns.run(() => this.#runProgram(batch, run));
+      if (!(result instanceof MissingRows && result.keys.every((key) => program.mayLoad(key)))) return result;
+      try {
+        await this.#rows.readInto(batch, result.keys, true);
+      } catch (error) {
+        // Earlier jobs have changed the batch, so the program can't go back into the queue.
+        if (error instanceof RowsTooHeavy) return result;
+        throw error;
+      }
+      for (const key of result.keys) ids.push(rowId(key));
+    }
+  }
+
+  #runProgram(batch: Transaction, run: ProgramRun): ProgramWrite[] | Error {
+    const { ids, nowMs } = run;
     const start = stepsCounted();
     let tried: ProgramTrial;
     try {
-      tried = tryProgram(batch, this.#rows.watches, program, nowMs, (trial, request) => {
+      tried = tryProgram(batch, this.#rows.watches, run, (trial, request) => {
         this.#renewEndedRun(trial, request);
         this.#writeOne(trial, request, nowMs, budgetRefusal(stepsCounted() - start, true));
       });
@@ -345,7 +367,7 @@ export class Planner {
       writes.map((request) => ({ request, accepted: this.#writeOne(on, request, nowMs, undefined) }));
     if (trial.log[0]?.actor === this.#rows.actor) return repeatTrial(batch, trial, writeAll);
     // An increment has begun a new run. The entries of a group have one actor, so the writes need another trial.
-    return orRefusal(() => together(batch, program.keys.map(rowId), writeAll));
+    return orRefusal(() => together(batch, ids, writeAll));
   }
 
   #writeOne(batch: Transaction, write: Write, nowMs: number, overBudget: Error | undefined): Accepted {

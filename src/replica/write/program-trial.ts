@@ -9,7 +9,7 @@ import type { Transaction } from "./transaction.ts";
 import type { Watches } from "./watches.ts";
 
 // Runs a program on copies of its rows, and records its writes. The planner then repeats these writes as one atomic
-// group. So the program itself runs once and needs no lock, and other nodes receive only ordinary entries.
+// group. So the program needs no lock, and other nodes receive only ordinary entries.
 
 /** The most values that a program adds. Each becomes several objects, which all live until the commit. */
 export const VALUES_MAX = 140_000;
@@ -19,15 +19,31 @@ export interface ProgramTrial {
   readonly writes: readonly ClientWrite[];
 }
 
-/** Leaves the batch unchanged. Throws what has ended the program. */
+/** One run of a program. */
+export interface ProgramRun extends Pick<ProgramRows, "nowMs" | "isRepeated"> {
+  readonly program: Program;
+  /** The rowIds of the records that are loaded for it. */
+  readonly ids: readonly string[];
+}
+
+/** A run has used records that were not loaded, so its result means nothing. */
+export class MissingRows extends Error {
+  readonly keys: readonly RowKey[];
+
+  constructor(keys: readonly RowKey[]) {
+    super("the program has used records that were not loaded");
+    this.keys = keys;
+  }
+}
+
+/** Leaves the batch unchanged. Throws MissingRows, or else what has ended the program. */
 export function tryProgram(
   batch: Transaction,
   watches: Watches,
-  program: Program,
-  nowMs: number,
+  { program, ids, nowMs, isRepeated }: ProgramRun,
   writeOne: (trial: Transaction, request: ClientWrite) => void,
 ): ProgramTrial {
-  const ids = program.keys.map(rowId);
+  const missing = new Map<string, RowKey>();
   const writes: ClientWrite[] = [];
   let trial = batch.trial(ids);
   let failure: { readonly error: unknown } | undefined;
@@ -37,6 +53,13 @@ export function tryProgram(
   function abort(error: unknown): never {
     failure ??= { error };
     throw failure.error;
+  }
+
+  function isLoaded(key: RowKey): boolean {
+    if (failure) throw failure.error;
+    const id = rowId(key);
+    if (!trial.rows.has(id)) missing.set(id, key);
+    return !missing.has(id);
   }
 
   function read({ bucket, key }: RowKey): ReturnType<ProgramRows["read"]> {
@@ -93,11 +116,13 @@ export function tryProgram(
   }
 
   const versionOf = (key: RowKey): string | undefined => watches.versionOf(key, nowMs);
+  const countWrites = (): number => writes.length;
   try {
-    program.run({ nowMs, read, write, watch, versionOf, countWrites: () => writes.length, atomically, abort });
+    program.run({ nowMs, isRepeated, isLoaded, read, write, watch, versionOf, countWrites, atomically, abort });
   } catch (error) {
-    abort(error);
+    failure ??= { error };
   }
+  if (missing.size > 0) throw new MissingRows([...missing.values()]);
   if (failure) throw failure.error;
   if (isChanging) throw new InternalError("a program has continued after an interrupted write");
   return { trial, writes };

@@ -60,8 +60,7 @@ it("each call of a program is checked by itself, and a program that fails writes
         [`STEPS ${times(256, () => "INCR,a")}; GET a`, "258"],
         [`MULTI; ${times(20, () => "RENAME large moved; RENAME moved large;")} EXEC`, /^-ERR too-many-items: .*bytes/],
         [`STEPS MGET,${times(20, () => "large").replaceAll(" ", ",")}`, [error(/already have 16777216 bytes/)]],
-        [`MSET ${chain}; STEPS GET,k0 ${times(6, () => "GET,$")}`, expect.arrayContaining(["k7"])],
-        [`STEPS GET,k0 ${times(8, () => "GET,$")}`, /after 8 runs/],
+        [`MSET ${chain}; STEPS GET,k0 ${times(8, () => "GET,$")}`, expect.arrayContaining(["k9"])],
       ]);
       runs = 0;
       await client.send(`STEPS ${times(100, (n) => `INCR,n${n}`)}`);

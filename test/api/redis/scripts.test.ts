@@ -1,5 +1,6 @@
 import { expect, it } from "vitest";
 import { withBudget } from "../../../src/api/redis/scripts/budget.ts";
+import { grantOf } from "../../../src/client/app/grants.ts";
 import { clientAt } from "../../cluster/placement/records-kit.ts";
 import type { SimCluster } from "../../sim/cluster.ts";
 import { nodesIn, setHome } from "../../sim/homes.ts";
@@ -25,6 +26,63 @@ it("exactly the limit of simultaneous scripts passes at one node, and the sum of
     expect(replies.filter((reply, n) => n % 2 && reply !== 0).sort()).toEqual([1, 2, 3, 4, 5]);
     await c.kernel.sleep(2_000);
     expect(await (await connect(c, "ap")).pipeline("GET hits", evalOf(LIMITER, "hits"))).toEqual(["10", 0]);
+  }));
+
+/** Scripts by the source from which they compute a key. Each returns the number of its calls so far. */
+const COMPUTING: Readonly<Record<string, string>> = {
+  "a counter": "local id = redis.call('incr', KEYS[1]) return id * redis.call('sadd', 'owners/' .. id, 'eve')",
+  chance: "redis.call('incr', 'part/' .. math.random(1e9)) return redis.call('incr', KEYS[1])",
+  "the time": "redis.call('incr', 'at/' .. table.concat(redis.call('time'))) return redis.call('incr', KEYS[1])",
+};
+
+async function expectAllToCompute(c: SimCluster, login: readonly string[] = []): Promise<void> {
+  const clients = await Promise.all(Array.from({ length: 20 }, () => connect(c, "eu")));
+  for (const [source, script] of Object.entries(COMPUTING)) {
+    const run = evalOf(script, `count/${source}`);
+    const replies = await Promise.all(clients.map((client) => client.pipeline(...login, run, run)));
+    const counts = new Set(replies.flatMap((own) => own.slice(login.length)));
+    expect(counts, source).toEqual(new Set(Array.from({ length: 40 }, (_, n) => n + 1)));
+  }
+}
+
+it("simultaneous scripts all succeed if they compute their keys", () => atOneNode((_, c) => expectAllToCompute(c)));
+
+it("they also succeed if each key must meet a read level", () =>
+  withRedis(async (c) => {
+    await clientAt(c, "eu")("PUT /v1/policies/redis", { show: "lww", r: "quorum" });
+    await c.converged();
+    await expectAllToCompute(c);
+  }));
+
+it("they also succeed if a key needs a lookup, which still refuses a set that is in use", () =>
+  withRedis(
+    async (c) => {
+      const admin = clientAt(c, "eu");
+      const writable = ["count/", "part/", "at/"].map((prefix) => `write:redis/${prefix}`);
+      const grants = ["create:redis/owners/", "read:redis/team/{sub in owners/}/", ...writable].map(grantOf);
+      await admin("PUT /v1/roles/member", { grants });
+      await admin("PUT /v1/kv/redis/team/41/plan", 1);
+      const login = `AUTH ${(await admin("POST /v1/tokens", { roles: ["member"], label: "eve" })).json.secret}`;
+      await expectAllToCompute(c, [login]);
+      const next = evalOf(COMPUTING["a counter"] as string, "count/a counter");
+      expect(await (await connect(c, "eu")).pipeline(login, next)).toEqual(["+OK", like(/records that exist already/)]);
+    },
+    {},
+    { ...ONE_NODE, secured: true },
+  ));
+
+it("a script follows a long chain of keys", () =>
+  atOneNode(async (client) => {
+    await client.send(["MSET", ...Array.from({ length: 60 }, (_, n) => [`${n}`, `${n + 1}`]).flat()]);
+    const follow = "local key = KEYS[1] for i = 1, 60 do key = redis.call('get', key) end return key";
+    expect(await client.send(evalOf(follow, "0"))).toBe("60");
+  }));
+
+it("a script's call is stopped before a write that exceeds the budget", () =>
+  atOneNode(async (client) => {
+    await client.send(["SADD", "a", ...Array.from({ length: 5_000 }, (_, n) => `${n}`)]);
+    const script = evalOf("for i = 1, 4.8e7 do end return redis.call('rename', KEYS[1], KEYS[2])", "a", "b");
+    expect(await client.pipeline(script, "SCARD a")).toEqual([like(STEPS), 5_000]);
   }));
 
 const [STEPS, MEMORY, NESTING] = [/more than 50000000 steps/, /bytes of memory/, /nested too deeply/];

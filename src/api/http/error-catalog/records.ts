@@ -149,7 +149,7 @@ export const RECORDS_ERRORS: ErrorSubject = {
           type: "contended",
           status: [503],
           cause:
-            "The record changes faster than the node can patch it, or end its hold. Or a `SET NX` could not reserve its key at a majority in time.",
+            "The record changes faster than the node can patch it, or end its hold. Or a `SET NX` could not reserve its key at a majority in time, or the keys that a script computes keep changing.",
           remedy: "Retry, or use operations instead of a patch.",
         },
         {

@@ -27,7 +27,9 @@ export interface Program {
   readonly bucket: string;
   readonly records: ProgramRecords;
   readonly budget: Budget;
-  /** Runs a command, which sees the program's earlier writes. Never throws: a command that is refused has written
-   *  nothing, and its reply is the error. */
+  /** A random number for this command, which is the same in each run. */
+  seed(): number;
+  /** Runs a command, which sees the program's earlier writes. A command that is refused has written nothing, and its
+   *  reply is the error. Throws only if the budget is used up. */
   call(words: Words, isReadOnly?: boolean): Reply;
 }

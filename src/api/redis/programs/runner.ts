@@ -1,3 +1,4 @@
+import type { Op } from "../../../../crdt/index.ts";
 import {
   type Context,
   type LocalShard,
@@ -19,6 +20,9 @@ import { PROGRAM_COMMANDS } from "./table.ts";
 
 // Runs commands as one program at a replica of their shard. Their writes are one atomic batch.
 
+/** The steps for a value that a script's call writes without having got it as an argument, as RENAME does. */
+const COPY_STEPS = 600;
+
 /** Null if a watched key has changed. Rejects if nothing was written because this replica is unavailable, or because a command was refused. */
 export async function runCommands(
   local: LocalShard,
@@ -26,9 +30,13 @@ export async function runCommands(
   request: ProgramRequest,
 ): Promise<Outcome[] | null> {
   const { bucket, keys, commands, watched } = request;
-  const run = (records: ProgramRecords, budget: Budget): (Outcome & { readonly hasWritten: boolean })[] | null => {
+  const [undeclared, seeds] = [new Set<string>(), [] as number[]];
+  let budget: Budget;
+  const run = (records: ProgramRecords, newBudget: () => Budget): (Outcome & { hasWritten: boolean })[] | null => {
+    if (records.isRepeated) budget.repeat();
+    else budget = newBudget();
     if (watched.some((key) => records.versionOf(key) !== key.version)) return null;
-    const runner = new Runner(local, context, request, records, budget);
+    const runner = new Runner({ local, context, request, seeds }, records, budget);
     return commands.map((words) => {
       const writes = records.countWrites();
       return { ...runner.runCommand(words), hasWritten: records.countWrites() > writes };
@@ -38,8 +46,9 @@ export async function runCommands(
     runProgram(local, context, {
       bucket,
       keys,
+      undeclared,
       routedBy: placesOf(request)[0],
-      run: (records) => run(records, newBudget()),
+      run: (records) => run(records, newBudget),
     }),
   );
   if (!value) return null;
@@ -50,6 +59,15 @@ export async function runCommands(
   }));
 }
 
+/** What all runs of a program share. */
+interface Job {
+  readonly local: LocalShard;
+  readonly context: Context;
+  readonly request: ProgramRequest;
+  /** In the order in which the commands ask for them. */
+  readonly seeds: number[];
+}
+
 /** One run of a program. */
 class Runner implements Program {
   readonly local: LocalShard;
@@ -58,18 +76,31 @@ class Runner implements Program {
   readonly records: ProgramRecords;
   readonly budget: Budget;
   readonly #needsMajority: boolean;
+  readonly #seeds: number[];
+  #seedsTaken = 0;
+  /** The script's call that is running. */
+  #nestedCall: Words | null = null;
   #deferred: Words[] = [];
   /** The size of the replies and the deferred commands so far. */
   #bytes = 0;
   #calls = 0;
 
-  constructor(local: LocalShard, context: Context, request: ProgramRequest, records: ProgramRecords, budget: Budget) {
+  constructor({ local, context, request, seeds }: Job, records: ProgramRecords, budget: Budget) {
     this.budget = budget;
     this.local = local;
     this.context = context;
     this.bucket = request.bucket;
-    this.records = records;
+    this.records = {
+      ...records,
+      update: ({ key, ops, decide }) => records.update({ key, ops, decide: (record) => this.#meter(decide, record) }),
+    };
     this.#needsMajority = request.needsMajority;
+    this.#seeds = seeds;
+  }
+
+  seed(): number {
+    if (this.#seedsTaken === this.#seeds.length) this.#seeds.push(this.local.env.rng.u32());
+    return this.#seeds[this.#seedsTaken++] as number;
   }
 
   /** Runs a command of the client. As in any transaction, a refusal by the database fails all commands. */
@@ -87,13 +118,31 @@ class Runner implements Program {
   }
 
   readonly call = (words: Words, isReadOnly = false): Reply => {
+    let reply: Reply;
+    this.#nestedCall = words;
     try {
       mustSuitScript(words, isReadOnly);
-      return this.records.atomically(() => this.#run(words, true));
+      reply = this.records.atomically(() => this.#run(words, true));
     } catch (error) {
-      return errorReply(error, this.local.env);
+      reply = errorReply(error, this.local.env);
     }
+    this.#nestedCall = null;
+    this.budget.spend(0);
+    return reply;
   };
+
+  /** One call of a script can take long, so its budget is checked before each read and each write of a record. Once the
+   *  budget is used up, the call does nothing more, and `call` throws. To throw here would undo the call, which repeats
+   *  all earlier writes. */
+  #meter(decide: (record: RecordState) => RecordChange | null, record: RecordState): RecordChange | null {
+    const call = this.#nestedCall;
+    if (call && !this.budget.trySpend(0)) return null;
+    const change = decide(record);
+    if (!change) return null;
+    const { values } = extentOf(change.ops);
+    if (call && !this.budget.trySpend(COPY_STEPS * Math.max(0, values - call.length))) return null;
+    return change;
+  }
 
   #run(words: Words, isNested: boolean): Reply {
     const name = keywordOf(words[0] ?? "");
@@ -150,6 +199,18 @@ class Runner implements Program {
     // The real reply is known only after the commit.
     return 0;
   }
+}
+
+/** How many values the operations write, and their bytes. */
+function extentOf(ops: readonly Op[]): { readonly values: number; readonly bytes: number } {
+  let [values, bytes] = [0, 0];
+  for (const op of ops) {
+    const slot = "slot" in op ? op.slot : null;
+    const parts = slot?.op === "add" ? slot.elements : slot?.op === "assign" ? [slot.bytes] : [];
+    values += Math.max(1, parts.length);
+    for (const { length } of parts) bytes += length;
+  }
+  return { values, bytes };
 }
 
 /** Redis has other texts for these errors inside a script. */

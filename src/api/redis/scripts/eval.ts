@@ -51,7 +51,7 @@ function evaluate(words: Words, program: Program, isReadOnly: boolean): Reply {
   const { code, flags } = sourceOf(text);
   const hasNoWrites = flags?.includes("no-writes") ?? false;
   if (isReadOnly && flags && !hasNoWrites) fail("Can not execute a script with write flag using *_ro command.");
-  const run = { source: code, keys: rest.slice(0, count), args: rest.slice(count), seed: env.rng.u32() >>> 1 };
+  const run = { source: code, keys: rest.slice(0, count), args: rest.slice(count), seed: program.seed() >>> 1 };
   const refusedWith = new Set<number>();
   const outcome = runInEngine(env, program.budget, run, (called) => {
     const reply = call(called, program, isReadOnly || hasNoWrites);

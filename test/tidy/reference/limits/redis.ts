@@ -86,6 +86,11 @@ export const REDIS: readonly Section[] = [
         "`ERR the script was stopped`",
       ],
       [
+        "work of the runs that a script repeats because of undeclared keys",
+        `${count(scriptsBudget.TURNS_MAX)} turns of ${millis(scriptsBudget.FULL.ms)}`,
+        "the same",
+      ],
+      [
         "memory of a script",
         `${bytes(AMPLE.scriptBytes)}, or ${fraction(shareOfHeap("scriptBytes"))} of the heap: ${bytes(SMALLEST.scriptBytes)} on a node with ${bytes(memorySizes.MEMORY_BYTES_MIN)}`,
         "the same",
