@@ -61,9 +61,9 @@ it("a node with a small heap survives many clients that ask for much and never r
   const evictions = (): number => node.cluster.log("eu").split("redis.closed").length - 1;
   const isAlive = (): void =>
     expect(node.cluster.node("eu").process, node.cluster.log("eu").slice(-2_000)).not.toBeNull();
-  // Each MGET and SUNION is above the limit by itself, and at most 6 of the 12 replies and transactions of 15 MiB fit together.
-  await until("most clients are closed", async () => evictions() >= 14, 3 * ANSWER_MS, isAlive);
+  // The 12 replies and transactions of 15 MiB don't fit together.
+  await until("several clients are closed", async () => evictions() >= 4, 3 * ANSWER_MS, isAlive);
   expect(await (await connectTo(node.port)).pipeline("SET after all", "STRLEN k")).toEqual(["+OK", LARGE.length]);
   for (const { socket } of clients) socket.destroy();
-  expect(node.cluster.log("eu")).toMatch(/all connections have at most/);
+  expect(node.cluster.log("eu")).toMatch(/reads or sends too slowly/);
 });

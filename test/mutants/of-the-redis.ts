@@ -7,12 +7,12 @@ const inRedis = (file: string) => inFile(`src/api/redis/${file}.ts`);
 
 export const ofTheRedis: readonly Mutant[] = [
   inRedis("connection")("redis-outruns-its-reader", limit(/wait for a slow reader/), [
-    "this.#stream.queuedBytes > OUTPUT_BYTES",
-    "this.#stream.queuedBytes > CONNECTION_BYTES_MAX",
+    "(unreadBytes > OUTPUT_BYTES &&",
+    "(unreadBytes > CONNECTION_BYTES_MAX &&",
   ]),
   inRedis("connection")("redis-deadlocks-a-pipeline", limit(/before it reads/), [
-    " && this.#reader.bytes < BACKLOG_BYTES",
-    " && this.#reader.bytes < BACKLOG_BYTES && (this.#reader.bytes < INPUT_BYTES || (await this.#changed.wait()))",
+    "this.#pause(memory.isShort);",
+    "this.#pause(this.#reader.bytes > INPUT_BYTES);",
   ]),
   inRedis("connection")("redis-forgets-a-closed-client", limit(/until its last command has run/), [
     "return !this.#isDropped;",

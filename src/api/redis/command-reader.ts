@@ -21,6 +21,8 @@ export function sizeOfWords(words: Words): number {
 }
 
 export class CommandReader {
+  /** True if the command that `next` has just returned was skipped. It has at most its name. */
+  wasSkipped = false;
   /** The input, and the position of its first unread byte. */
   #buffer: Buffer = EMPTY;
   #at = 0;
@@ -31,10 +33,23 @@ export class CommandReader {
   #wordBytes = 0;
   #missing = 0;
   #length: number | null = null;
+  #isSkipping = false;
 
   /** The memory of the input that waits here. */
   get bytes(): number {
     return this.#memory.length + this.#wordBytes;
+  }
+
+  /** The size of the incomplete command, as far as it is announced. */
+  get commandBytes(): number {
+    return this.#isSkipping ? 0 : this.#wordBytes + (this.#length ?? 0);
+  }
+
+  /** Discards the arguments of the incomplete command, also those that arrive later. */
+  skip(): void {
+    this.#isSkipping = true;
+    this.#words = this.#words.slice(0, 1).filter(({ length }) => length <= HEAD_BYTES_MAX);
+    this.#wordBytes = 0;
   }
 
   push(bytes: Uint8Array): void {
@@ -55,6 +70,7 @@ export class CommandReader {
   /** The next command; null until it is complete. Throws ReplyError as soon as the input is malformed, or announces more than `bytesMax`.
    *  The input can't be read after that. */
   next(bytesMax: number): Words | null {
+    this.wasSkipped = false;
     while (this.#missing === 0) {
       if (!this.#has(1)) return null;
       if (this.#buffer[this.#at] !== STAR) {
@@ -73,6 +89,8 @@ export class CommandReader {
     const words = this.#words;
     this.#words = [];
     this.#wordBytes = 0;
+    this.wasSkipped = this.#isSkipping;
+    this.#isSkipping = false;
     return words;
   }
 
@@ -86,11 +104,18 @@ export class CommandReader {
       if (this.#length < 0) throw malformed("invalid bulk length");
       if (this.#wordBytes + this.#length + WORD_BYTES > bytesMax) throw tooLarge(bytesMax);
     }
+    if (this.#isSkipping) {
+      const arrived = Math.min(this.#length, this.#buffer.length - this.#at);
+      this.#advanceTo(this.#at + arrived);
+      this.#length -= arrived;
+    }
     if (!this.#has(this.#length + 2)) return false;
     const end = this.#at + this.#length;
     if (this.#buffer[end] !== CR || this.#buffer[end + 1] !== LF) throw malformed("invalid CRLF in request");
-    this.#words.push(this.#buffer.toString("latin1", this.#at, end));
-    this.#wordBytes += this.#length + WORD_BYTES;
+    if (!this.#isSkipping) {
+      this.#words.push(this.#buffer.toString("latin1", this.#at, end));
+      this.#wordBytes += this.#length + WORD_BYTES;
+    }
     this.#advanceTo(end + 2);
     this.#length = null;
     this.#missing -= 1;

@@ -10,11 +10,12 @@ import {
 } from "../../db/api.ts";
 import { present } from "../../kernel/assert.ts";
 import { fail } from "./arguments.ts";
-import type { Step } from "./key-commands/step.ts";
+import type { Decision, Step } from "./key-commands/step.ts";
 import { KEY_COMMANDS, stepOf } from "./key-commands/table.ts";
 import type { Call, ShardCalls } from "./plans.ts";
 import { errorReply, setNxNotAlone } from "./refusals.ts";
 import { isError, REPLY_BYTES_MAX, type Reply, sizeOf } from "./replies.ts";
+import { REPLY_COPIES, Room } from "./room.ts";
 
 export { runCommands } from "./programs/runner.ts";
 
@@ -48,10 +49,15 @@ function replyOf(local: LocalShard, call: Call, record: RecordState): Reply {
 }
 
 /** Rejects if nothing was written because this replica is unavailable, or because an atomic call was refused. */
-export async function runWrites(local: LocalShard, context: Context, request: ShardCalls): Promise<Reply[]> {
+export function runWrites(local: LocalShard, context: Context, request: ShardCalls): Promise<Reply[]> {
+  const room = new Room(local.env, REPLY_COPIES);
+  return applyCalls(local, context, request, room).finally(() => room.release());
+}
+
+async function applyCalls(local: LocalShard, context: Context, request: ShardCalls, room: Room): Promise<Reply[]> {
   const { bucket, calls, isAtomic, needsMajority } = request;
   const replies: Reply[] = calls.map(() => null);
-  const updates = calls.map((call, at) => updateOf(local, context, bucket, call, replies, at));
+  const updates = calls.map((call, at) => updateOf(local, context, bucket, call, { replies, room }, at));
   if (needsMajority && updates.some(({ creates }) => creates)) {
     if (calls.length > 1) throw setNxNotAlone();
     await createByMajority(local, context, bucket, present(updates[0], "there is a call"));
@@ -66,13 +72,14 @@ export async function runWrites(local: LocalShard, context: Context, request: Sh
   });
 }
 
-/** The update puts its reply into `replies`. After an error of the command, it writes nothing. */
+/** The update puts its reply into `replies`. After an error of the command, it writes nothing. It is refused if its reply
+ *  finds no room, because a write can't be repeated as a read can. */
 function updateOf(
   local: LocalShard,
   context: Context,
   bucket: string,
   call: Call,
-  replies: Reply[],
+  { replies, room }: { readonly replies: Reply[]; readonly room: Room },
   at: number,
 ): Update & Pick<Step, "creates"> {
   const { key } = call;
@@ -85,16 +92,19 @@ function updateOf(
     step = { ops: KEY_COMMANDS.get(call.name)?.isWrite ? [] : null, decide: () => ({ reply }) };
   }
   const decide: Update["decide"] = (record) => {
+    const mayBeLarge = step.showsValue || !step.ops;
+    const earlierBytes = mayBeLarge ? sizeOf(replies.slice(0, at)) : 0;
+    let decision: Decision;
     try {
-      if ((step.showsValue || !step.ops) && sizeOf(replies.slice(0, at)) > REPLY_BYTES_MAX)
+      if (earlierBytes > REPLY_BYTES_MAX)
         fail(`the replies of this transaction already have ${REPLY_BYTES_MAX} bytes: send this command by itself`);
-      const { reply, change = null } = step.decide(record);
-      replies[at] = reply;
-      return change;
+      decision = step.decide(record);
     } catch (error) {
-      replies[at] = errorReply(error, local.env);
-      return null;
+      decision = { reply: errorReply(error, local.env) };
     }
+    if (mayBeLarge) room.mustGrow(earlierBytes + sizeOf(decision.reply));
+    replies[at] = decision.reply;
+    return decision.change ?? null;
   };
   const { ops, showsValue = false, setsTtl = false, creates = false } = step;
   return { key, ops, isRead: ops === null || showsValue, setsTtl, creates, decide };

@@ -1,31 +1,28 @@
 import { utf8 } from "../../kernel/bytes.ts";
-import { sizesOf } from "../../kernel/memory-sizes.ts";
 import { type Address, formatAddress, type Stream } from "../../runtime/env/env.ts";
 import type { Closer } from "../../storage/close-all.ts";
 import type { GatewayParts } from "../gateway/gateway.ts";
 import { type ConnectionParts, RedisConnection } from "./connection.ts";
+import type { ConnectionMemory } from "./connection-memory.ts";
 import { Keyspace } from "./keyspace.ts";
 import type { Broker } from "./pubsub/broker.ts";
 import { ScriptCache } from "./scripts/cache.ts";
 
+export { ConnectionMemory } from "./connection-memory.ts";
 export { Broker } from "./pubsub/broker.ts";
 
-// Accepts connections, and limits their number and their memory together.
+// Accepts connections, and limits their number.
 
 /** Opens the port, and returns what closes it. */
-export async function listen(parts: GatewayParts, bind: Address, broker: Broker): Promise<Closer> {
+export async function listen(
+  parts: GatewayParts,
+  bind: Address,
+  broker: Broker,
+  memory: ConnectionMemory,
+): Promise<Closer> {
   const { env, config, db, version } = parts;
-  const connections = new Set<RedisConnection>();
-  const bytesMax = sizesOf(env).redisBytes;
-  let [bytes, accepted, isEvicting] = [0, 0, false];
-  const evictLargest = (): void => {
-    isEvicting = true;
-    const sized = [...connections].map((connection) => ({ connection, size: connection.measure() }));
-    for (const { connection } of sized.sort((a, b) => b.size - a.size))
-      if (bytes > bytesMax)
-        connection.evict(`the commands and unread replies of all connections have at most ${bytesMax} bytes`);
-    isEvicting = false;
-  };
+  const { connections } = memory;
+  let accepted = 0;
   const shared: ConnectionParts = {
     ...parts,
     server: {
@@ -35,11 +32,7 @@ export async function listen(parts: GatewayParts, bind: Address, broker: Broker)
       version,
       wallMs: () => env.clock.wallMs(),
     },
-    onGrowth(growth) {
-      bytes += growth;
-      if (bytes > bytesMax && growth > 0 && !isEvicting) evictLargest();
-    },
-    onEnd: (connection) => void connections.delete(connection),
+    memory,
   };
   const idPrefix = `redis-${env.rng.u32().toString(16)}`;
   const accept = (stream: Stream): void => {
@@ -58,5 +51,6 @@ export async function listen(parts: GatewayParts, bind: Address, broker: Broker)
   return async () => {
     await listener.close();
     for (const connection of connections) connection.drop();
+    memory.stop();
   };
 }

@@ -12,6 +12,7 @@ import { loadCommands, PROGRAM, READS, WRITES } from "./shard-ops.ts";
 //   session.ts → routing.ts → programs/runner.ts → programs/table.ts (with scripts/) or key-commands/
 //
 // layout.ts says how Redis' values are stored as records. pubsub/ has the channels, which store nothing.
+// room.ts and connection-memory.ts take the memory from the node's account.
 
 let listener: typeof import("./listener.ts") | undefined;
 
@@ -32,9 +33,10 @@ export function serveRedis(parts: GatewayParts): (closers: Closer[]) => Promise<
   return async (closers) => {
     const bind = parts.config.settings["redis.bind"];
     if (!bind) return;
-    const { Broker, listen } = await loadListener();
-    const broker = new Broker(parts);
+    const { Broker, ConnectionMemory, listen } = await loadListener();
+    const memory = new ConnectionMemory(parts.env);
+    const broker = new Broker(parts, memory);
     receiver = broker;
-    closers.push(() => broker.stop(), await listen(parts, bind, broker));
+    closers.push(() => broker.stop(), await listen(parts, bind, broker, memory));
   };
 }

@@ -75,18 +75,35 @@ export function encodeReply(reply: Reply, version: 2 | 3): string {
   // An error may quote a client's bytes, which must not end the line.
   if ("error" in reply) return `-${reply.error.replaceAll(/[\r\n]/g, " ")}\r\n`;
   if ("resp3" in reply) return version === 3 ? `${reply.resp3}\r\n` : encodeReply(reply.resp2, version);
+  return (
+    headOf(reply, version) +
+    itemsOf(reply)
+      .map((item) => encodeReply(item, version))
+      .join("")
+  );
+}
+
+/** The encoding of what precedes the items. */
+export function headOf(reply: Aggregate, version: 2 | 3): string {
   const items = itemsOf(reply);
   let head = `*${items.length}`;
   if (version === 3 && "set" in reply) head = `~${items.length}`;
   if (version === 3 && isPush(reply)) head = `>${items.length}`;
   if (version === 3 && isMap(reply)) head = `%${items.length / 2}`;
-  return `${head}\r\n${items.map((item) => encodeReply(item, version)).join("")}`;
+  return `${head}\r\n`;
 }
 
 type Aggregate = Extract<
   Reply,
   readonly Reply[] | { set: unknown } | { push: readonly Reply[] } | { map: readonly Reply[] }
 >;
+
+/** True if the reply is encoded as a head and items. */
+export function isAggregate(reply: Reply): reply is Aggregate {
+  if (typeof reply !== "object" || reply === null || reply === NULL_ARRAY) return false;
+  // An array has a `map`, too.
+  return "map" in reply || "set" in reply || "push" in reply;
+}
 
 function isMap(reply: Aggregate): reply is { readonly map: readonly Reply[] } {
   return Object.hasOwn(reply, "map");
@@ -106,7 +123,8 @@ export const ITEM_BYTES = 96;
 /** The most bytes that a holder gathers for one HMGET or one commit. */
 export const REPLY_BYTES_MAX: number = 16 * 2 ** 20;
 
-/** Reports the memory of an incomplete reply, and resolves when its command may go on. False if the connection was dropped instead. */
+/** Reports the memory of an incomplete reply, and resolves when its command may go on. False if the connection was dropped
+ *  instead. It may throw if the node has no room for the reply. */
 export type Hold = (bytes: number) => Promise<boolean>;
 
 /** About how much memory a reply takes. */

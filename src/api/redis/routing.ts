@@ -1,4 +1,4 @@
-import { type Context, LEVEL_MS, mustBeTogether, problemOf, type Router } from "../../db/api.ts";
+import { type Context, LEVEL_MS, mustBeTogether, NoMemory, problemOf, type Router } from "../../db/api.ts";
 import { sleep } from "../../runtime/async/sleep.ts";
 import { type Call, type Outcome, type ProgramRequest, placesOf, type ShardCalls } from "./plans.ts";
 import { errorReply } from "./refusals.ts";
@@ -7,7 +7,8 @@ import { PROGRAM, READS, WRITES } from "./shard-ops.ts";
 
 // Sends calls to the shards of their keys, and puts the replies back in order.
 
-/** A move closes a bucket for a moment. Clients of Redis don't retry, so the node does, this often and for up to LEVEL_MS. */
+/** A move closes a bucket for a moment, and other work may take the memory. Clients of Redis don't retry, so the node does,
+ *  this often and for up to LEVEL_MS. */
 const RETRY_MS = 50;
 const WHILE_MOVING: ReadonlySet<string | undefined> = new Set(["bucket-closed", "moved"]);
 
@@ -72,7 +73,8 @@ async function retrying<T>(router: Router, attempt: () => Promise<T>): Promise<T
     try {
       return await attempt();
     } catch (error) {
-      if (waitedMs >= LEVEL_MS || !WHILE_MOVING.has(problemOf(error)?.problem.type)) throw error;
+      const isBrief = error instanceof NoMemory || WHILE_MOVING.has(problemOf(error)?.problem.type);
+      if (waitedMs >= LEVEL_MS || !isBrief) throw error;
       await sleep(router.everywhere.env.timers, RETRY_MS);
     }
   }

@@ -1,13 +1,16 @@
 import { MAX_GROUP } from "../../../crdt/index.ts";
+import { NoMemory } from "../../db/api.ts";
 import type { GatewayParts } from "../gateway/gateway.ts";
 import { arityProblem, fail, keywordOf } from "./arguments.ts";
 import type { Client } from "./client.ts";
 import { sizeOfWords, type Words } from "./command-reader.ts";
 import { CONNECTION_COMMANDS, type ConnectionCommand, type Server } from "./connection-commands.ts";
+import type { ConnectionMemory } from "./connection-memory.ts";
 import { type Call, checkArity, type Outcome, type Plan, type ProgramPlan, planOf, programPlanOf } from "./plans.ts";
 import type { PubSubCommands } from "./pubsub/commands.ts";
 import { errorReply, statusOf, unsupported } from "./refusals.ts";
 import { type Hold, isError, OK, type Reply, ReplyError, sizeOf } from "./replies.ts";
+import { type Room, tooLarge, WAIT_MS } from "./room.ts";
 import { route, routeProgram } from "./routing.ts";
 import { type Executor, type Queued, Transaction, tooManyKeys } from "./transaction.ts";
 import { WatchedKeys } from "./watched-keys.ts";
@@ -16,6 +19,9 @@ import { WatchedKeys } from "./watched-keys.ts";
 
 /** How many reads run together. Each may load a record of several megabytes. */
 const READS_AT_ONCE = 16;
+/** A read that ran out of room halfway waits for this many times what it had. More: it begins again less often, but may
+ *  wait for room that it doesn't need. */
+const REREAD_GROWTH = 1.25;
 /** Commands stop joining a batch at this size. */
 const BATCH_BYTES = 2 ** 20;
 
@@ -24,11 +30,17 @@ export const SESSION_COMMANDS: readonly string[] = ["multi", "exec", "discard", 
 
 export interface SessionParts extends Pick<GatewayParts, "db" | "config" | "env" | "requests"> {
   readonly server: Server;
+  readonly memory: ConnectionMemory;
 }
 
 export interface Output {
   send(reply: Reply): void;
+  /** For the replies that are not sent yet. */
+  readonly room: Room;
+  /** Never throws: it sets the size of the room, whether or not that fits. */
   readonly hold: Hold;
+  /** Throws if the node has no room to keep this much more. */
+  mustKeep(bytes: number): void;
   /** Ends the connection after the replies so far. */
   close(): void;
   /** True once this side has ended the connection. No command begins after that. */
@@ -56,9 +68,27 @@ export class Session {
     this.#output = output;
   }
 
-  /** The memory of the commands that wait here, and of the watched keys. */
-  get bytes(): number {
-    return this.#batchBytes + (this.#transaction?.bytes ?? 0) + this.#watched.bytes;
+  /** The size of the commands that wait or run here. */
+  get commandBytes(): number {
+    return this.#batchBytes + (this.#transaction?.bytes ?? 0);
+  }
+
+  get watchedBytes(): number {
+    return this.#watched.bytes;
+  }
+
+  get isInTransaction(): boolean {
+    return this.#transaction !== null;
+  }
+
+  /** Like `take`, for a command that must not run. Its words may be incomplete. */
+  refuse(words: Words, error: Error): Promise<void> {
+    const name = keywordOf(words[0] ?? "");
+    if (name === "watch") this.#watched.isRefused = true;
+    return this.#afterBatch(async () => {
+      this.#leaveOldState(name, words);
+      throw error;
+    });
   }
 
   /** Takes the next command. If it returns a promise, the caller must wait for it. The command may run only at the next `flush`. */
@@ -103,7 +133,7 @@ export class Session {
       if (this.#transaction) fail("Command 'watch' not allowed inside a transaction");
       try {
         const { bucket } = this.#client;
-        this.#watched.mustHaveRoom(bucket, plan.keys);
+        this.#output.mustKeep(this.#watched.growthBy(bucket, plan.keys));
         const versions = (await this.#executor.runProgram([plan], []))?.[0]?.reply as readonly string[];
         for (const [at, key] of plan.keys.entries()) this.#watched.add({ bucket, key, version: versions[at] ?? "" });
         return OK;
@@ -159,6 +189,7 @@ export class Session {
       while (sent < plans.length) send(reply);
     }
     this.#batchBytes = 0;
+    this.#output.room.resize(0);
   }
 
   /** Passes on the reply of each plan as soon as it is complete. */
@@ -171,32 +202,68 @@ export class Session {
     const all: Call[] = [];
     for (const plan of plans) for (const call of plan.calls) all.push(call);
     if (isAtomic && all.length > MAX_GROUP) throw tooManyKeys();
-    let [at, step, heldBytes] = [0, isAtomic ? all.length : this.#callsAtOnce(isWrite), 0];
+    const { room, hold } = this.#output;
+    let [at, step] = [0, isAtomic ? all.length : this.#callsAtOnce(isWrite)];
     const replies: Reply[] = [];
     for (const plan of plans) {
-      while (replies.length < plan.calls.length) {
+      const first = at - replies.length;
+      let [heldBytes, grantedBytes] = [0, 0];
+      let untilMs: number | undefined;
+      let refusal: Error | undefined;
+      while (replies.length < plan.calls.length && !refusal) {
         heldBytes ||= sizeOf(replies);
-        if (at > 0 && !(await this.#output.hold(heldBytes))) return;
+        if (at > 0 && !(await hold(Math.max(heldBytes, grantedBytes)))) return;
         const calls = all.slice(at, at + step);
         const request = { bucket, calls, isWrite: isWrite || this.#readsAtWriter, isAtomic, needsMajority };
         const part = await route(this.#parts.db.router, context, request);
-        replies.push(...part);
         [at, step, heldBytes] = [at + part.length, part.length, heldBytes + sizeOf(part)];
+        replies.push(...part.splice(0));
+        // The holder has found room for the replies of writes before their commit.
+        if (isWrite) continue;
+        const { bytesMax } = room;
+        const isTooLarge = heldBytes > bytesMax && plan.calls.length > 1;
+        if (!isTooLarge && room.tryGrow(Math.min(heldBytes, bytesMax))) continue;
+        // Reads give up their replies while they wait for room, and then begin again.
+        grantedBytes = Math.min(
+          Math.ceil((replies.length < plan.calls.length ? REREAD_GROWTH : 1) * heldBytes),
+          bytesMax,
+        );
+        [at, heldBytes, replies.length] = [first, 0, 0];
+        untilMs ??= this.#parts.env.clock.monotonicMs() + WAIT_MS;
+        if (isTooLarge) refusal = tooLarge(bytesMax);
+        else if (!(await this.#waitForRoom(grantedBytes, untilMs))) refusal = new NoMemory();
       }
-      onReply(plan.join(replies.splice(0, plan.calls.length)));
-      heldBytes = 0;
+      if (refusal) at += plan.calls.length;
+      onReply(refusal ? errorReply(refusal, this.#parts.env) : plan.join(replies.splice(0, plan.calls.length)));
     }
   }
+
+  async #waitForRoom(bytes: number, untilMs: number): Promise<boolean> {
+    const { env, memory } = this.#parts;
+    if (!(await this.#output.hold(0))) return false;
+    const leftMs = untilMs - env.clock.monotonicMs();
+    return leftMs > 0 && memory.during(this.#output.room.renew(bytes, leftMs));
+  }
+
+  /** For commands that gather a reply by themselves. */
+  readonly #hold: Hold = (bytes) => {
+    this.#output.room.mustGrow(bytes);
+    return this.#output.hold(bytes);
+  };
 
   /** Runs something by itself, and sends its reply or its error. */
   async #afterBatch(run: () => Promise<Response>, isWrite = false): Promise<void> {
     await this.flush();
     if (this.#output.isDropped()) return;
     const startedMs = this.#parts.env.clock.monotonicMs();
-    const reply = await run().catch((error: unknown) => {
+    let reply: Response;
+    try {
+      reply = await run();
+      if (!isWrite && Array.isArray(reply)) this.#output.room.mustGrow(sizeOf(reply));
+    } catch (error) {
       if (this.#transaction) this.#transaction.hasFailed = true;
-      return errorReply(error, this.#parts.env);
-    });
+      reply = errorReply(error, this.#parts.env);
+    }
     if (reply !== undefined) this.#send(reply, isWrite, startedMs);
   }
 
@@ -225,7 +292,7 @@ export class Session {
     if (!command) return this.#controlTransaction(name, words);
     if (this.#transaction && !command.inTransaction) fail(`${name.toUpperCase()} can't be in a transaction`);
     command.check?.(words.slice(1), client.caller, this.#parts.db.router.everywhere);
-    if (!this.#transaction) return command.run(words.slice(1), client, this.#parts.server, this.#output.hold);
+    if (!this.#transaction) return command.run(words.slice(1), client, this.#parts.server, this.#hold);
     if (command.inTransaction === "after commit")
       return this.#queue({ kind: "local", words, run: () => this.#replyOf(command, words) });
     const reply = await this.#replyOf(command, words);
@@ -237,7 +304,7 @@ export class Session {
     try {
       // A script's holder has checked the command with its own settings.
       command.check?.(words.slice(1), this.#client.caller, this.#parts.db.router.everywhere);
-      return await command.run(words.slice(1), this.#client, this.#parts.server, this.#output.hold);
+      return await command.run(words.slice(1), this.#client, this.#parts.server, this.#hold);
     } catch (error) {
       return errorReply(error, this.#parts.env);
     }
@@ -287,6 +354,7 @@ export class Session {
       const replies: Reply[] = [];
       // Reads go through the writer, too, so that they see the transaction's writes and no others.
       await this.#run(plans, { isWrite: true, isAtomic: true }, (reply) => replies.push(reply));
+      this.#output.room.resize(sizeOf(replies));
       return replies;
     },
     runProgram: (plans, watched) =>
@@ -298,6 +366,7 @@ export class Session {
         needsMajority: this.#needsMajority,
       }).then((outcomes) => {
         for (const [at, plan] of plans.entries()) this.#client.countCalls(plan, outcomes?.[at]?.calls ?? 0);
+        this.#output.room.resize(sizeOf(outcomes?.flatMap(({ reply, deferred }) => [reply, deferred]) ?? null));
         return outcomes;
       }),
     finish: async ({ reply, deferred }) => {

@@ -17,10 +17,11 @@ export class WatchedKeys {
     return [...this.#keys.values()];
   }
 
-  /** Throws ReplyError if the connection may not watch these keys, too. */
-  mustHaveRoom(bucket: string, keys: readonly string[]): void {
-    const added = new Set(keys.filter((key) => !this.#keys.has(`${bucket}/${key}`)));
+  /** The memory that these keys would add. Throws ReplyError if the connection may not watch them, too. */
+  growthBy(bucket: string, keys: readonly string[]): number {
+    const added = new Set(keys.map((key) => `${bucket}/${key}`).filter((id) => !this.#keys.has(id)));
     if (this.#keys.size + added.size > KEYS_MAX) fail(`a connection watches at most ${KEYS_MAX} keys`);
+    return added.values().reduce((sum, id) => sum + bytesOfKey(id), 0);
   }
 
   /** A key that is already watched keeps its first version. */
@@ -28,6 +29,10 @@ export class WatchedKeys {
     const id = `${watched.bucket}/${watched.key}`;
     if (this.#keys.has(id)) return;
     this.#keys.set(id, watched);
-    this.bytes += KEY_BYTES + 2 * id.length;
+    this.bytes += bytesOfKey(id);
   }
+}
+
+function bytesOfKey(id: string): number {
+  return KEY_BYTES + 2 * id.length;
 }

@@ -168,7 +168,7 @@ function applyUpdate(scope: Scope, rows: ProgramRows, update: Parameters<Program
   countSetupSteps(UPDATE_STEPS);
   checkKey(key, local.config.limits.keyBytes);
   const request = requestOf(local, context, bucket, update);
-  const isLoaded = scope.declared.has(key) || useUndeclared(scope, rows, key);
+  const isLoaded = scope.declared.has(key) || noteUndeclared(scope, rows, key);
   // The run continues as if the record were absent, so that it finds all such keys at once.
   const current = isLoaded ? rows.read(request) : { row: EMPTY_ROW };
   const change = update.decide(stateOf(current, local.policies.of(bucket, key), rows.nowMs));
@@ -179,7 +179,7 @@ function applyUpdate(scope: Scope, rows: ProgramRows, update: Parameters<Program
 }
 
 /** Returns whether the record is loaded. */
-function useUndeclared(scope: Scope, rows: ProgramRows, key: string): boolean {
+function noteUndeclared(scope: Scope, rows: ProgramRows, key: string): boolean {
   const { local, bucket, declared, routedBy, undeclared } = scope;
   try {
     mustBeTogether(local, "the keys of a script", [routedBy, { bucket, key }]);

@@ -3,13 +3,15 @@ import { CommandReader } from "../../../src/api/redis/command-reader.ts";
 import type { Scope } from "../../../src/api/redis/database-commands.ts";
 import { globOf } from "../../../src/api/redis/glob.ts";
 import { Keyspace } from "../../../src/api/redis/keyspace.ts";
+import { present } from "../../../src/kernel/assert.ts";
 import { seededRng } from "../../../src/kernel/rng.ts";
 import type { Config } from "../../../src/runtime/config/types.ts";
+import type { MemoryClaim } from "../../../src/runtime/env/memory-account.ts";
 import { settingsOf } from "../../runtime/config/settings-of.ts";
 import { DISK_TOKEN, type SimCluster, type SimClusterOptions } from "../../sim/cluster.ts";
 import { nodesIn, setHome } from "../../sim/homes.ts";
 import { connect, ONE_NODE, withRedis } from "./cluster.ts";
-import { encodeCommand } from "./resp.ts";
+import { type Conversation, encodeCommand } from "./resp.ts";
 
 const MIB = 2 ** 20;
 const LARGE = "v".repeat(MIB);
@@ -233,7 +235,7 @@ describe("memory", () => {
       expect([await other.send("GET n"), closed]).toEqual([null, [expect.stringMatching(/at most 67108864 bytes/)]]);
     }));
 
-  it("a reply of more than 64 MiB ends its connection with an error", () =>
+  it("a read of more than 64 MiB is refused, and the commands around it run", () =>
     withNode(async (c) => {
       const client = await connect(c, "eu");
       await client.pipeline(["SET", "k", LARGE], ["SADD", "s", ...numbers(1_000).map((n) => n.padEnd(1_000))]);
@@ -241,15 +243,9 @@ describe("memory", () => {
         ["MGET", "k"],
         ["SUNION", "s"],
       ] as const) {
-        const greedy = await connect(c, "eu");
-        const replies = await greedy.pipeline("PING", [name, ...times(10_000, key)], "INCR n");
-        expect(replies).toEqual([
-          "+PONG",
-          expect.stringMatching(/^-ERR connection closed: .* 67108864 bytes/),
-          "closed",
-        ]);
+        const replies = await client.pipeline("EXISTS k", [name, ...times(10_000, key)], "STRLEN k");
+        expect(replies).toEqual([1, expect.stringMatching(/^-ERR too-many-items: .* 67108864 bytes/), MIB]);
       }
-      expect(await client.send("GET n")).toBeNull();
     }));
 
   it("a shard loads 32 records at once, however many clients ask", () =>
@@ -267,20 +263,122 @@ describe("memory", () => {
       const replies = await Promise.all(clients.map((client) => client.send(["EXISTS", ...numbers(16)])));
       expect([replies, most]).toEqual([times(5, 0), 32]);
     }));
+});
 
-  it("of all connections is at most 256 MiB, and the largest are closed first", () =>
-    withNode(async (c, closed) => {
-      const small = await connect(c, "eu");
-      await small.send(["SET", "k", LARGE]);
-      for (const values of [60, 50, 50, 50, 50]) {
-        expect(closed).toEqual([]);
-        const deaf = await connect(c, "eu");
-        deaf.stream.pause(true);
-        void deaf.send(["MGET", ...times(values, "k")]);
-        await c.kernel.sleep(1_000);
+describe("in an account of 12 MiB", () => {
+  const [VALUE, OVERLOADED] = ["v".repeat(MIB / 2), expect.stringMatching(/^-UNAVAILABLE overloaded/)];
+  const connectAll = (c: SimCluster, count: number) => Promise.all(times(count, "eu").map((node) => connect(c, node)));
+
+  interface Small {
+    readonly closed: readonly string[];
+    /** The most that Redis has taken so far. */
+    peakBytes(): number;
+    /** Takes the rest of the account. */
+    fill(): MemoryClaim;
+  }
+
+  /** Other parts hold the rest. In the end, Redis must have returned all that it took. */
+  function withSmallAccount(run: (c: SimCluster, small: Small) => Promise<void>): Promise<void> {
+    return withNode(async (c, closed) => {
+      const { account } = present(c.member("eu").node, "the node runs").env;
+      account.claim("documents").resize(account.freeBytes("documents") - 8 * MIB);
+      account.claim("background").resize(account.freeBytes("background") - 12 * MIB);
+      const taken = (): number => 12 * MIB - account.freeBytes("requests");
+      let [peakBytes, isOver] = [0, false];
+      const watch = async (): Promise<void> => {
+        for (; !isOver; await c.kernel.sleep(2)) peakBytes = Math.max(peakBytes, taken());
+      };
+      const fill = (): MemoryClaim => {
+        const claim = account.claim("background");
+        claim.resize(account.freeBytes("background"));
+        return claim;
+      };
+      await Promise.all([watch(), run(c, { closed, peakBytes: () => peakBytes, fill }).finally(() => (isOver = true))]);
+      await c.stop("eu");
+      expect(account.usage().filter(({ part, bytes }) => /redis|requests/.test(part) && bytes !== 0)).toEqual([]);
+    });
+  }
+
+  it("a message counts once for all subscribers, in both versions of RESP and for all patterns", () =>
+    withSmallAccount(async (c, { closed, peakBytes }) => {
+      const [publisher, subscribers] = [await connect(c, "eu"), await connectAll(c, 32)];
+      for (const [at, client] of subscribers.entries())
+        await client.pipeline(`HELLO ${2 + (at % 2)}`, at % 4 < 2 ? "SUBSCRIBE news" : `PSUBSCRIBE n[e${at}]ws`);
+      expect(await publisher.send(["PUBLISH", "news", VALUE])).toBe(32);
+      const hasIt = ({ pushed }: Conversation): boolean => (pushed.at(-1) as unknown[] | undefined)?.at(-1) === VALUE;
+      await c.until(() => subscribers.every(hasIt), 5_000, "all have the message");
+      expect([closed, peakBytes() < 3 * MIB]).toEqual([[], true]);
+    }));
+
+  it("a flood of messages waits for a subscriber that reads, and closes one that doesn't", () =>
+    withSmallAccount(async (c, { closed, peakBytes }) => {
+      const [publisher, reading, stalled] = [await connect(c, "eu"), await connect(c, "eu"), await connect(c, "eu")];
+      for (const client of [reading, stalled]) await client.send("SUBSCRIBE news");
+      stalled.stream.pause(true);
+      const receivers = await publisher.pipeline(...times(32, ["PUBLISH", "news", VALUE]));
+      await c.until(() => reading.pushed.length === 32, 5_000, "the reader has all messages");
+      expect([receivers[0], receivers[31], closed]).toEqual([2, 1, [expect.stringMatching(/too slowly/)]]);
+      expect(peakBytes()).toBeLessThanOrEqual(12 * MIB);
+    }));
+
+  it("large commands and replies of many clients take turns, and nobody is closed", () =>
+    withSmallAccount(async (c, { closed, peakBytes }) => {
+      const clients = await connectAll(c, 12);
+      const send = (command: string[]) => Promise.all(clients.map((client) => client.send(command)));
+      expect(await send(["SET", "k", VALUE])).toEqual(times(12, "+OK"));
+      expect((await send(["MGET", "k", "k", "k", "k"])).flat().filter((value) => value === VALUE)).toHaveLength(48);
+      const script = ["EVAL", "redis.call('incr', 'n') return redis.call('mget', 'k', 'k')", "0"];
+      expect((await send(script)).flat().filter((value) => value === VALUE)).toHaveLength(24);
+      expect([await send(["GET", "n"]), closed]).toEqual([times(12, "12"), []]);
+      expect(peakBytes()).toBeLessThanOrEqual(13 * MIB);
+    }));
+
+  it("clients that stop reading or sending are closed when another needs their memory", () =>
+    withSmallAccount(async (c, { closed }) => {
+      const [client, deaf, mute] = [await connect(c, "eu"), await connect(c, "eu"), await connect(c, "eu")];
+      await client.send(["SET", "k", VALUE]);
+      deaf.stream.pause(true);
+      void deaf.send(["MGET", ...times(8, "k")]);
+      void mute.sendBytes(raw(`*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$${MIB}\r\n`));
+      await c.kernel.sleep(5_000);
+      expect(closed).toEqual([]);
+      expect(await client.send(["MGET", ...times(10, "k")])).toHaveLength(10);
+      expect([closed.length, client.isClosed]).toEqual([2, false]);
+    }));
+
+  it("while others fill it, small commands work, and large ones are refused without a write", () =>
+    withSmallAccount(async (c, { closed, fill }) => {
+      const client = await connect(c, "eu");
+      await client.send(["SET", "k", VALUE]);
+      const others = fill();
+      const commands: [command: string | string[], reply: unknown][] = [
+        [["SET", "other", VALUE], OVERLOADED],
+        ["GET k", OVERLOADED],
+        ["STRLEN k", VALUE.length],
+        ["GETDEL k", OVERLOADED],
+        ["RENAME k other", OVERLOADED],
+        ["MULTI", "+OK"],
+        ["INCR n", "+QUEUED"],
+        [["MSET", "a", VALUE, "b", "1"], OVERLOADED],
+        ["EXEC", expect.stringMatching(/^-EXECABORT/)],
+        ["EXISTS k other n a b", 1],
+      ];
+      expect(await client.pipeline(...commands.map(([command]) => command))).toEqual(
+        commands.map(([, reply]) => reply),
+      );
+      others.release();
+      expect([(await client.send("GETDEL k")) === VALUE, closed]).toEqual([true, []]);
+    }));
+
+  it("subscriptions that don't fit are refused", () =>
+    withSmallAccount(async (c) => {
+      const client = await connect(c, "eu");
+      for (const part of numbers(3)) {
+        void client.send(["SUBSCRIBE", ...numbers(10_000).map((n) => `${part}/${n}`)]);
+        await c.kernel.sleep(100);
       }
-      expect(closed).toEqual([expect.stringMatching(/all connections have at most 268435456 bytes/)]);
-      expect(await small.send("STRLEN k")).toBe(MIB);
+      expect(await (await connect(c, "eu")).send("PUBSUB NUMSUB 0/0 2/0")).toEqual(["0/0", 1, "2/0", 0]);
+      expect(client.isClosed).toBe(false);
     }));
 });
 

@@ -8,12 +8,13 @@ import {
   runProgram,
 } from "../../../db/api.ts";
 import { fail, keywordOf } from "../arguments.ts";
-import type { Words } from "../command-reader.ts";
+import { sizeOfWords, type Words } from "../command-reader.ts";
 import { CONNECTION_COMMANDS, INERT_COMMANDS } from "../connection-commands.ts";
 import { KEY_COMMANDS, stepOf } from "../key-commands/table.ts";
 import { type Call, checkArity, OF_MANY_KEYS, type Outcome, type ProgramRequest, placesOf, planOf } from "../plans.ts";
 import { errorReply, setNxNotAlone, unsupported } from "../refusals.ts";
-import { REPLY_BYTES_MAX, type Reply, ReplyError, sizeOf } from "../replies.ts";
+import { ITEM_BYTES, REPLY_BYTES_MAX, type Reply, ReplyError, sizeOf } from "../replies.ts";
+import { REPLY_COPIES, Room } from "../room.ts";
 import { type Budget, withBudget } from "../scripts/budget.ts";
 import type { Program } from "./command.ts";
 import { PROGRAM_COMMANDS } from "./table.ts";
@@ -31,12 +32,13 @@ export async function runCommands(
 ): Promise<Outcome[] | null> {
   const { bucket, keys, commands, watched } = request;
   const [undeclared, seeds] = [new Set<string>(), [] as number[]];
+  const room = new Room(local.env, REPLY_COPIES);
   let budget: Budget;
   const run = (records: ProgramRecords, newBudget: () => Budget): (Outcome & { hasWritten: boolean })[] | null => {
     if (records.isRepeated) budget.repeat();
     else budget = newBudget();
     if (watched.some((key) => records.versionOf(key) !== key.version)) return null;
-    const runner = new Runner({ local, context, request, seeds }, records, budget);
+    const runner = new Runner({ local, context, request, seeds, room }, records, budget);
     return commands.map((words) => {
       const writes = records.countWrites();
       return { ...runner.runCommand(words), hasWritten: records.countWrites() > writes };
@@ -50,7 +52,7 @@ export async function runCommands(
       routedBy: placesOf(request)[0],
       run: (records) => run(records, newBudget),
     }),
-  );
+  ).finally(() => room.release());
   if (!value) return null;
   return value.map(({ reply, deferred, calls, hasWritten }) => ({
     reply: unmet && hasWritten ? errorReply(unmet, local.env) : reply,
@@ -66,6 +68,8 @@ interface Job {
   readonly request: ProgramRequest;
   /** In the order in which the commands ask for them. */
   readonly seeds: number[];
+  /** For the replies, and for what the program writes beyond its commands, until the commit. */
+  readonly room: Room;
 }
 
 /** One run of a program. */
@@ -77,6 +81,9 @@ class Runner implements Program {
   readonly budget: Budget;
   readonly #needsMajority: boolean;
   readonly #seeds: number[];
+  readonly #room: Room;
+  /** The size of the values that were written, less that of the commands, whose connection has counted them. */
+  #writtenBytes: number;
   #seedsTaken = 0;
   /** The script's call that is running. */
   #nestedCall: Words | null = null;
@@ -85,7 +92,7 @@ class Runner implements Program {
   #bytes = 0;
   #calls = 0;
 
-  constructor({ local, context, request, seeds }: Job, records: ProgramRecords, budget: Budget) {
+  constructor({ local, context, request, seeds, room }: Job, records: ProgramRecords, budget: Budget) {
     this.budget = budget;
     this.local = local;
     this.context = context;
@@ -96,6 +103,8 @@ class Runner implements Program {
     };
     this.#needsMajority = request.needsMajority;
     this.#seeds = seeds;
+    this.#room = room;
+    this.#writtenBytes = -request.commands.reduce((sum, words) => sum + sizeOfWords(words), 0);
   }
 
   seed(): number {
@@ -110,6 +119,7 @@ class Runner implements Program {
     try {
       const reply = this.records.atomically(() => this.#run(words, false));
       this.#bytes += sizeOf(reply);
+      this.#takeRoom();
       return { reply, deferred: this.#deferred, calls: this.#calls };
     } catch (error) {
       if (!(error instanceof ReplyError)) throw error;
@@ -139,9 +149,19 @@ class Runner implements Program {
     if (call && !this.budget.trySpend(0)) return null;
     const change = decide(record);
     if (!change) return null;
-    const { values } = extentOf(change.ops);
+    const { values, bytes } = extentOf(change.ops);
     if (call && !this.budget.trySpend(COPY_STEPS * Math.max(0, values - call.length))) return null;
+    this.#writtenBytes += bytes + ITEM_BYTES * values;
+    this.#takeRoom();
     return change;
+  }
+
+  #takeRoom(): void {
+    try {
+      this.#room.mustGrow(this.#bytes + Math.max(0, this.#writtenBytes));
+    } catch (error) {
+      this.records.abort(error);
+    }
   }
 
   #run(words: Words, isNested: boolean): Reply {

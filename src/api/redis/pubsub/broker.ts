@@ -1,12 +1,13 @@
 import { InputError } from "../../../kernel/assert.ts";
 import { LruMap } from "../../../kernel/lru-map.ts";
-import { sizesOf } from "../../../kernel/memory-sizes.ts";
 import { Signal } from "../../../runtime/async/signal.ts";
 import { pollUntil, withTimeout } from "../../../runtime/async/timeout.ts";
 import type { Timer } from "../../../runtime/env/env.ts";
+import type { MemoryClaim } from "../../../runtime/env/memory-account.ts";
 import { LinkError } from "../../../runtime/transport/link.ts";
 import { type ChannelRpc, callOnChannel, type Outgoing } from "../../../runtime/transport/rpc.ts";
 import type { GatewayParts } from "../../gateway/gateway.ts";
+import type { ConnectionMemory } from "../connection-memory.ts";
 import {
   type Batch,
   type Counts,
@@ -18,7 +19,7 @@ import {
   type Survey,
 } from "./calls.ts";
 import { channelBucketOf } from "./channels.ts";
-import { type Attempt, HEDGE_MS, Outbox, type Peer, type Route } from "./outbox.ts";
+import { type Attempt, HEDGE_MS, Outbox, type Peer, QUEUE, type Route } from "./outbox.ts";
 import { Subscriptions } from "./subscriptions.ts";
 
 // One node's part in pub/sub: it drives the outbox, delivers the batches of other nodes, and asks them for their subscriptions.
@@ -37,7 +38,9 @@ export class Broker implements Receiver {
   readonly bucket: string;
   readonly subscriptions: Subscriptions;
   readonly #parts: GatewayParts;
+  readonly #memory: ConnectionMemory;
   readonly #outbox: Outbox;
+  readonly #outboxClaim: MemoryClaim;
   readonly #run: number;
   readonly #startedMs: number;
   /** The number of the next message from each run of another node. */
@@ -47,34 +50,46 @@ export class Broker implements Receiver {
   #isPollDue = false;
   #isStopped = false;
 
-  constructor(parts: GatewayParts) {
+  constructor(parts: GatewayParts, memory: ConnectionMemory) {
     const { env, requests } = parts;
     this.#parts = parts;
     this.bucket = channelBucketOf(parts);
-    this.subscriptions = new Subscriptions(this.bucket);
-    this.#outbox = new Outbox(sizesOf(env).pubSubBytes, (count) => {
+    this.subscriptions = new Subscriptions(this.bucket, memory.addMessages);
+    this.#memory = memory;
+    this.#outboxClaim = env.account.claim("redis");
+    const bytesMax = Math.min(QUEUE.bytesMax, QUEUE.share * env.account.bytesMaxOf("redis"));
+    this.#outbox = new Outbox(bytesMax, (count) => {
       requests.messages.dropped += count;
     });
     this.#run = env.rng.u32() * 2 ** 20 + env.rng.below(2 ** 20);
     this.#startedMs = env.clock.monotonicMs();
   }
 
-  /** Waits while a reachable node is far behind. Resolves with the number of receivers at this node.
+  /** Waits while a reachable node is far behind, or unread messages fill the memory. Resolves with the number of
+   *  receivers at this node.
    *  @param publisher the number of its connection */
   async publish(publication: Publication, publisher: number): Promise<number> {
-    while (this.#outbox.isFull && !this.#isStopped) await this.#polled.wait();
+    while ((this.#outbox.isFull || this.#memory.isFullOfMessages) && !this.#isStopped)
+      await (this.#outbox.isFull ? this.#polled.wait() : this.#memory.messagesFreed());
     this.#parts.requests.messages.published += 1;
     this.#outbox.add(publication, this.#nowMs);
+    this.#countOutbox();
     this.#pollSoon();
     return this.#deliver(publication, publisher);
   }
 
   async receive({ origin, first, publications, lease }: Batch): Promise<Receipt> {
-    const isAccepted = lease?.run === this.#run && this.#nowMs - this.#startedMs <= lease.untilMs;
+    const isLeased = (): boolean => lease?.run === this.#run && this.#nowMs - this.#startedMs <= lease.untilMs;
+    let isAccepted = isLeased();
     const from = this.#origins.get(origin) ?? { next: 0 };
     this.#origins.set(origin, from, 1);
     let turnEndMs = this.#nowMs + TURN_MS;
     for (const [at, publication] of isAccepted ? publications.entries() : []) {
+      while (isAccepted && this.#memory.isFullOfMessages) {
+        await this.#memory.messagesFreed();
+        isAccepted = isLeased();
+      }
+      if (!isAccepted) break;
       if (first + at < from.next) continue;
       from.next = first + at + 1;
       this.#deliver(publication, null);
@@ -110,7 +125,12 @@ export class Broker implements Receiver {
     await pollUntil(this.#parts.env, () => this.#outbox.isSent, DRAIN_MS);
     this.#isStopped = true;
     this.#timer?.cancel();
+    this.#countOutbox();
     this.#polled.notify();
+  }
+
+  #countOutbox(): void {
+    this.#outboxClaim.resize(this.#isStopped ? 0 : this.#outbox.bytes);
   }
 
   get #nowMs(): number {
@@ -140,6 +160,7 @@ export class Broker implements Receiver {
     this.#isPollDue = false;
     if (this.#isStopped) return;
     for (const attempt of this.#outbox.poll(this.#peers(), this.#nowMs)) void this.#send(attempt);
+    this.#countOutbox();
     this.#polled.notify();
     if (this.#outbox.isEmpty) return;
     this.#timer ??= this.#parts.env.timers.after(POLL_MS, () => {

@@ -21,6 +21,8 @@ const NO_PORT_PAUSE_MS = 1_000;
 export const BATCH_BYTES: number = 2 ** 18;
 /** What a message takes in memory besides its strings. */
 const ENTRY_BYTES = 160;
+/** The queue's limit is this part of what Redis may take of the node's account, up to a maximum. */
+export const QUEUE: { readonly share: number; readonly bytesMax: number } = { share: 1 / 8, bytesMax: 32 * 2 ** 20 };
 /** Publishers wait while a reachable destination is behind by this part of the queue's limit. */
 export const BACKLOG_SHARE = 1 / 8;
 
@@ -88,6 +90,11 @@ export class Outbox {
     this.#onDropped = onDropped;
   }
 
+  /** The memory of the messages. */
+  get bytes(): number {
+    return this.#bytesFrom(this.#first);
+  }
+
   get isEmpty(): boolean {
     return this.#entries.size === 0;
   }
@@ -105,7 +112,7 @@ export class Outbox {
   add(publication: Publication, nowMs: number): void {
     this.#entries.set(this.#end++, { publication, atMs: nowMs, offset: this.#endOffset });
     this.#endOffset += ENTRY_BYTES + publication[1].length + publication[2].length;
-    while (this.#bytesFrom(this.#first) > this.#bytesMax) this.#entries.delete(this.#first++);
+    while (this.bytes > this.#bytesMax) this.#entries.delete(this.#first++);
   }
 
   /** Returns what to send now. To be called after `add` and `settle`, and regularly until the outbox is empty. */

@@ -5,6 +5,7 @@ import type { Client } from "../client.ts";
 import { type Reply, textOf } from "../replies.ts";
 import type { Broker } from "./broker.ts";
 import type { Kind } from "./calls.ts";
+import type { Push } from "./message.ts";
 import { costOf, type Listener } from "./subscriptions.ts";
 
 // The subscriptions of one connection, with their limits and their rights.
@@ -20,7 +21,9 @@ export interface PushOutput {
   send(reply: Reply): void;
   /** Sends a message between two replies.
    *  @param isOwn true if the running command has published it. The message then follows that command's reply */
-  push(reply: Reply, isOwn: boolean): void;
+  push(message: Push, isOwn: boolean): void;
+  /** Throws if the node has no room to keep this much more. */
+  mustKeep(bytes: number): void;
   /** Closes the connection with this error. */
   refuse(error: unknown): void;
 }
@@ -55,6 +58,7 @@ export class Subscriber implements Listener {
     if (this.count + added.size > SUBSCRIPTIONS_MAX)
       fail(`a connection has at most ${SUBSCRIPTIONS_MAX} subscriptions`);
     if (kind === "pattern") this.#mustAfford(added);
+    this.#output.mustKeep(added.values().reduce((sum, { length }) => sum + SUBSCRIPTION_BYTES + length, 0));
     this.#checked = this.count === 0 || this.#checked === this.#client.caller ? this.#client.caller : null;
     for (const name of names) {
       if (added.delete(name)) this.#change(kind, name, 1);
@@ -78,7 +82,7 @@ export class Subscriber implements Listener {
       for (const name of this.#names[kind]) this.#change(kind, name, -1);
   }
 
-  hear(key: string, push: Reply, publisher: number | null): boolean {
+  hear(key: string, push: Push, publisher: number | null): boolean {
     if (!this.#reader()?.mayRecord("read", this.#broker.bucket, key)) return false;
     this.#output.push(push, publisher === this.#client.number);
     return true;

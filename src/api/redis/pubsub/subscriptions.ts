@@ -1,7 +1,8 @@
 import { callerFrom } from "../../../security/auth/principal.ts";
 import { type Glob, globOf } from "../glob.ts";
-import { type Reply, textOf } from "../replies.ts";
+import { textOf } from "../replies.ts";
 import type { Counts, Kind, Publication, Survey } from "./calls.ts";
+import { Message, type Push } from "./message.ts";
 
 // Which connections of this node have subscribed to which channels and patterns.
 
@@ -20,7 +21,7 @@ export function costOf(pattern: string): number {
 export interface Listener {
   /** Returns false, and sends nothing, if the listener may not read this key.
    *  @param publisher the number of the publisher's connection; null if that is at another node */
-  hear(key: string, push: Reply, publisher: number | null): boolean;
+  hear(key: string, push: Push, publisher: number | null): boolean;
 }
 
 interface Topic {
@@ -32,9 +33,12 @@ export class Subscriptions {
   /** The cost of all different patterns, each of which is tried for each message. */
   patternCost = 0;
   readonly #bucket: string;
+  readonly #countMessages: (bytes: number) => void;
   readonly #topics: Record<Kind, Map<string, Topic>> = { channel: new Map(), shard: new Map(), pattern: new Map() };
 
-  constructor(bucket: string) {
+  /** @param countMessages is called when the memory of unread messages has changed by this much */
+  constructor(bucket: string, countMessages: (bytes: number) => void) {
+    this.#countMessages = countMessages;
     this.#bucket = bucket;
   }
 
@@ -58,11 +62,13 @@ export class Subscriptions {
   }
 
   /** Returns the number of receivers. */
-  deliver([kind, channel, message]: Publication, publisher: number | null): number {
+  deliver(publication: Publication, publisher: number | null): number {
+    const [kind, channel] = publication;
+    const message = new Message(publication, this.#countMessages);
     const key = textOf(channel) ?? "";
     let receivers = 0;
     const send = (topic: Topic | undefined, ...head: string[]): void => {
-      const push = { push: [...head, channel, message] };
+      const push = message.pushOf(head);
       for (const listener of topic?.listeners ?? []) if (listener.hear(key, push, publisher)) receivers++;
     };
     send(this.#topics[kind].get(channel), kind === "shard" ? "smessage" : "message");

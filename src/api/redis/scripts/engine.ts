@@ -100,7 +100,9 @@ export class Engine {
     const wasm = new WebAssembly.Instance(module, { env, wasi_snapshot_preview1: env }).exports;
     [this.#wasm, this.#memory] = [wasm, Buffer.from(wasm.memory.buffer)];
     if (names[ABORT_IMPORT] !== "_abort_js" || this.#memory.length !== MEMORY_BYTES)
-      throw new Error(`lua-redis-wasm has changed: its memory has ${this.#memory.length} bytes, and it imports ${names}`);
+      throw new Error(
+        `lua-redis-wasm has changed: its memory has ${this.#memory.length} bytes, and it imports ${names}`,
+      );
     wasm._emscripten_stack_restore(MEMORY_BYTES);
     wasm.__wasm_call_ctors();
     wasm.set_limits(2 ** 32 - 1, 0, 0);

@@ -3,6 +3,7 @@ import * as crdtEntry from "../../../../crdt/entry.ts";
 import * as commandReader from "../../../../src/api/redis/command-reader.ts";
 import * as redisConnection from "../../../../src/api/redis/connection.ts";
 import * as connectionCommands from "../../../../src/api/redis/connection-commands.ts";
+import * as connectionMemory from "../../../../src/api/redis/connection-memory.ts";
 import * as glob from "../../../../src/api/redis/glob.ts";
 import * as keyspace from "../../../../src/api/redis/keyspace.ts";
 import * as redisPlans from "../../../../src/api/redis/plans.ts";
@@ -12,6 +13,7 @@ import * as outbox from "../../../../src/api/redis/pubsub/outbox.ts";
 import * as subscriber from "../../../../src/api/redis/pubsub/subscriber.ts";
 import * as subscriptions from "../../../../src/api/redis/pubsub/subscriptions.ts";
 import * as replies from "../../../../src/api/redis/replies.ts";
+import * as room from "../../../../src/api/redis/room.ts";
 import * as scriptsBudget from "../../../../src/api/redis/scripts/budget.ts";
 import * as scriptsEval from "../../../../src/api/redis/scripts/eval.ts";
 import * as prelude from "../../../../src/api/redis/scripts/prelude.ts";
@@ -24,9 +26,14 @@ import * as grantor from "../../../../src/replica/reservations/grantor.ts";
 import * as keyReservations from "../../../../src/replica/reservations/key-reservations.ts";
 import * as programTrial from "../../../../src/replica/write/program-trial.ts";
 import * as watches from "../../../../src/replica/write/watches.ts";
+import { MemoryAccount } from "../../../../src/runtime/env/memory-account.ts";
 import { bytes, count, fraction, millions, millis, seconds } from "./format.ts";
 import type { Section } from "./section.ts";
 import { AMPLE, defaultOf, SMALLEST, shareOfHeap } from "./values.ts";
+
+const SMALLEST_ACCOUNT = new MemoryAccount(SMALLEST);
+const SMALLEST_NODE = `on a node with ${bytes(memorySizes.MEMORY_BYTES_MIN)}`;
+const inMebibytes = (size: number): string => bytes(Math.floor(size / 2 ** 20) * 2 ** 20);
 
 export const REDIS: readonly Section[] = [
   {
@@ -71,9 +78,19 @@ export const REDIS: readonly Section[] = [
         "the connection is closed, with the log event `redis.closed`",
       ],
       [
-        "the same for all connections",
-        `${bytes(AMPLE.redisBytes)}, or ${fraction(shareOfHeap("redisBytes"))} of the heap`,
-        "the largest connections are closed",
+        "what a command loads and returns, such as the values of `MGET`",
+        `${bytes(room.ROOM_BYTES_MAX)}; ${inMebibytes((room.ROOM_SHARE * SMALLEST_ACCOUNT.bytesMaxOf("requests")) / room.REPLY_COPIES)} ${SMALLEST_NODE}`,
+        "`ERR too-many-items`",
+      ],
+      [
+        `time for which a command or a reply of more than ${bytes(room.SMALL_BYTES)} waits for memory`,
+        `up to ${seconds(room.WAIT_MS)}`,
+        "`UNAVAILABLE overloaded`",
+      ],
+      [
+        "pace of a client with unread replies or a large incomplete command, while the node's memory is short",
+        `all of it, or ${bytes(connectionMemory.PACE.bytes)}, within ${seconds(connectionMemory.PACE.ms)}`,
+        "the connection is closed, with the log event `redis.closed`",
       ],
       ["keys that one `SCAN` looks at", count(keyspace.PAGE_MAX)],
       ["keys that `KEYS` looks at", count(keyspace.KEYS_MAX), "use `SCAN`"],
@@ -92,7 +109,7 @@ export const REDIS: readonly Section[] = [
       ],
       [
         "memory of a script",
-        `${bytes(AMPLE.scriptBytes)}, or ${fraction(shareOfHeap("scriptBytes"))} of the heap: ${bytes(SMALLEST.scriptBytes)} on a node with ${bytes(memorySizes.MEMORY_BYTES_MIN)}`,
+        `${bytes(AMPLE.scriptBytes)}, or ${fraction(shareOfHeap("scriptBytes"))} of the heap: ${bytes(SMALLEST.scriptBytes)} ${SMALLEST_NODE}`,
         "the same",
       ],
       [
@@ -131,12 +148,12 @@ export const REDIS: readonly Section[] = [
       ["names behind `PUBSUB CHANNELS` or `NUMPAT`", bytes(subscriptions.LISTED_BYTES_MAX)],
       [
         "messages that a reachable node has not confirmed",
-        `${bytes(outbox.BACKLOG_SHARE * AMPLE.pubSubBytes)}, less below ${bytes(memorySizes.AMPLE_MEMORY_BYTES)} of memory`,
+        `${fraction(outbox.BACKLOG_SHARE)} of the next limit`,
         "`PUBLISH` waits",
       ],
       [
         "messages that wait for all nodes together",
-        `${bytes(AMPLE.pubSubBytes)}, less below ${bytes(memorySizes.AMPLE_MEMORY_BYTES)} of memory`,
+        `${bytes(outbox.QUEUE.bytesMax)}; ${inMebibytes(outbox.QUEUE.share * SMALLEST_ACCOUNT.bytesMaxOf("redis"))} ${SMALLEST_NODE}`,
         "the oldest are dropped",
       ],
       [
