@@ -29,8 +29,9 @@ export async function runReads(local: LocalShard, context: Context, { bucket, ca
   let bytes = 0;
   // Each reply is made as soon as its record is read, so that the records aren't all in memory together.
   const replyTo = async (call: Call, at: number): Promise<Reply | undefined> => {
-    const record = await readState(local, context, { bucket, key: call.key });
-    if (at > 0 && bytes >= READ_BYTES) return undefined;
+    const isWanted = (): boolean => at === 0 || bytes < READ_BYTES;
+    const record = await readState(local, context, { bucket, key: call.key }, isWanted);
+    if (!record || !isWanted()) return undefined;
     const reply = replyOf(local, call, record);
     bytes += sizeOf(reply);
     return reply;

@@ -2,8 +2,13 @@ import type { Op, Row } from "../../../crdt/index.ts";
 import type { Policy } from "../../core/conflicts/policy.ts";
 import { type Expiring, shownExpiryOf } from "../../core/conflicts/shown-expiry.ts";
 import { present } from "../../kernel/assert.ts";
-import { type ClientWrite, type CurrentRecord, RefusedItem, type WriteResult } from "../../replica/api.ts";
-import { Semaphore } from "../../storage/mutex.ts";
+import {
+  type ClientWrite,
+  type CurrentRecord,
+  type ReadResult,
+  RefusedItem,
+  type WriteResult,
+} from "../../replica/api.ts";
 import type { RowKey } from "../../storage/store.ts";
 import { notMet, waitsFor } from "../consistency/durability.ts";
 import { type WriteLevel, writeLevel } from "../consistency/levels.ts";
@@ -16,6 +21,7 @@ import { wroteOf } from "../shard/write-position.ts";
 import { joinSeen } from "../tokens/join-seen.ts";
 import { lifeOf } from "../values/ttl.ts";
 import { writeAllForClient } from "./client-writes.ts";
+import { inTurn } from "./loads.ts";
 import { placeOf } from "./read.ts";
 import { mustBeNoHold } from "./write-terms.ts";
 
@@ -67,25 +73,21 @@ export interface UpdateResults {
   readonly unmet: Error | undefined;
 }
 
-/** How many records of a shard `readState` loads at once. Each may have megabytes, and pipelines of many clients ask for thousands. */
-const LOADS_MAX = 32;
-const loads = new WeakMap<LocalShard["replica"], Semaphore>();
-
-function loadsOf({ replica }: LocalShard): Semaphore {
-  const known = loads.get(replica);
-  if (known) return known;
-  const semaphore = new Semaphore(LOADS_MAX);
-  loads.set(replica, semaphore);
-  return semaphore;
-}
-
-/** Reads a record at the bucket's consistency level, without the tokens and tags of a full read. */
-export async function readState(local: LocalShard, context: Context, key: RowKey): Promise<RecordState> {
+/** Reads a record at the bucket's consistency level, without the tokens and tags of a full read.
+ *  @param isWanted is asked when it is the record's turn to be loaded. If it returns false, the result is null */
+export async function readState(
+  local: LocalShard,
+  context: Context,
+  key: RowKey,
+  isWanted: () => boolean,
+): Promise<RecordState | null> {
   context.caller.mustRecord("read", key.bucket, key.key);
   if (!isReadable(local)) await mustBeReadable(local);
   if (!isPlain(local, context, key.bucket)) await meetSession(local, context, placeOf(local, key));
-  const read = await loadsOf(local).run(() => local.replica.read(key));
-  return stateOf(read, local.policies.of(key.bucket, key.key), Math.floor(local.env.clock.wallMs()));
+  const read = await inTurn<ReadResult | null>(local, () =>
+    isWanted() ? local.replica.read(key) : Promise.resolve(null),
+  );
+  return read && stateOf(read, local.policies.of(key.bucket, key.key), Math.floor(local.env.clock.wallMs()));
 }
 
 export function stateOf(found: Expiring, policy: Policy, nowMs: number): RecordState {

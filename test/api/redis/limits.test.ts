@@ -248,21 +248,38 @@ describe("memory", () => {
       }
     }));
 
+  /** How many records the node loads at once if five clients ask for these keys. */
+  async function mostLoads(c: SimCluster, keys: readonly string[]): Promise<number> {
+    const replica = c.replica("eu");
+    const read = replica.read.bind(replica);
+    let [loading, most] = [0, 0];
+    replica.read = async (key) => {
+      most = Math.max(most, ++loading);
+      await c.kernel.sleep(100);
+      loading -= 1;
+      return read(key);
+    };
+    const clients = await Promise.all(times(5, "eu").map((node) => connect(c, node)));
+    const replies = await Promise.all(clients.map((client) => client.send(["EXISTS", ...keys])));
+    expect(replies).toEqual(times(5, expect.any(Number)));
+    replica.read = read;
+    return most;
+  }
+
   it("a shard loads 32 records at once, however many clients ask", () =>
-    withNode(async (c) => {
-      const replica = c.replica("eu");
-      const read = replica.read.bind(replica);
-      let [loading, most] = [0, 0];
-      replica.read = async (key) => {
-        most = Math.max(most, ++loading);
-        await c.kernel.sleep(100);
-        loading -= 1;
-        return read(key);
-      };
-      const clients = await Promise.all(times(5, "eu").map((node) => connect(c, node)));
-      const replies = await Promise.all(clients.map((client) => client.send(["EXISTS", ...numbers(16)])));
-      expect([replies, most]).toEqual([times(5, 0), 32]);
-    }));
+    withNode(async (c) => expect(await mostLoads(c, numbers(16))).toBe(32)));
+
+  it("after a large record, a node loads only as many at once as fit at the largest size", () =>
+    withNode(
+      async (c) => {
+        const client = await connect(c, "eu");
+        await client.pipeline(["SET", "k", LARGE], ["EXISTS", ...numbers(1_000)]);
+        expect(await mostLoads(c, numbers(16))).toBe(32);
+        await client.send("EXISTS k");
+        expect(await mostLoads(c, times(16, "k"))).toBe(4);
+      },
+      { rowBytes: 256 * MIB },
+    ));
 });
 
 describe("in an account of 12 MiB", () => {
