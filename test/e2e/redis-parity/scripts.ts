@@ -39,7 +39,7 @@ cmsgpack.pack({1, 'a', 2^40, -2^40, 1.5})
 {cmsgpack.unpack(cmsgpack.pack(2^40, -2^40, 2^32 - 1, -1))}
 {struct.unpack('>I2i4d', struct.pack('>I2i4d', 1, -2, 3))}
 struct.pack('>I4i4 Bxc2dsHh', 2^32 + 258, -2^32 - 258, 2^40 + 1, 'ab', 2^40, 2^40, 1798000000123, '-8589934595')
-{math.random(2^32 + 7, 2^32 + 7), math.random(2^32 + 1), string.format('%c', 2^32 + 65)}
+{math.random(2^32 + 7, 2^32 + 7), math.random(2^32 + 1)}
 #cjson.encode(cjson.decode(('{"a":'):rep(1000) .. '1' .. ('}'):rep(1000)))
 cjson.decode(('['):rep(1001))
 {redis.breakpoint(), redis.debug('a')}

@@ -60,7 +60,6 @@ function string.format(text, ...)
   local args, count, at = {...}, select("#", ...), 0
   text = type(text) ~= "string" and text or gsub(text, "%%([-+ #0]*)(%d?%d?)(%.?%d?%d?)(.)", function(flags, width, least, kind)
     if kind ~= "%" then at = at + 1 end
-    if kind == "c" then args[at] = lowBits(args[at]) end
     local n = find("diuoxX", kind, 1, true) and toNumber(args[at] or "")
     if not n or n < 2^31 and n >= (find("di", kind) and -2^31 or 0) then return end
     local sign, digits = match(digitsOf(n, kind), "(-?)(.*)")
