@@ -16,6 +16,8 @@ export { clientAddressOf, isSecure, urlOf } from "./addresses.ts";
 export type { WatchRequest } from "./changes/changes.ts";
 export { idsHeaders } from "./changes/edit-events.ts";
 export { EVENTS, type FeedKind, LINES, type Texts } from "./changes/feed-forms.ts";
+export { joinText } from "./changes/feed-text.ts";
+export { SHARED_BYTES_MIN } from "./changes/shared-events.ts";
 export type { Outcome } from "./conflicts/open-conflict.ts";
 export { shardOfConflict } from "./conflicts/scope.ts";
 export { queryFrom } from "./conflicts/shard-ops.ts";
@@ -125,6 +127,7 @@ export {
   type TableStatus,
 } from "./sql/api.ts";
 export { ResultMemory, sizeOfRows, sizeOfValues } from "./sql/result-memory.ts";
+export { noStreamMemory, type Page } from "./stream-memory.ts";
 export { etag, listsAllValues, matchesView, parseTags, type ViewName, whyTooWeak } from "./tokens/etag.ts";
 export { stamped, stampOf } from "./tokens/follower-sessions.ts";
 export { joinSeen } from "./tokens/join-seen.ts";

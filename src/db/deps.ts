@@ -8,7 +8,6 @@ import type { BucketKeys } from "../replica/encryption/bucket-keys.ts";
 import type { Config } from "../runtime/config/types.ts";
 import type { Env } from "../runtime/env/env.ts";
 import type { AuditLog } from "../security/audit/log.ts";
-import type { StreamBudget } from "../security/auth/stream-budget.ts";
 
 /** The parts of a node that the database depends on. */
 export interface DatabaseDeps {
@@ -39,8 +38,6 @@ export interface DatabaseDeps {
   /** Only a follower has one. */
   readonly upstream?: Upstream | undefined;
   readonly audit: AuditLog;
-  /** The memory budget for the access rules of open streams. Feeds that this node serves as a holder share it with its own clients. */
-  readonly streamRoom: StreamBudget;
   readonly others: {
     /** The latest health report of each other node. */
     readonly reports: ReadonlyMap<string, ReceivedHealthReport>;

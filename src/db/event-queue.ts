@@ -1,6 +1,7 @@
 import { utf8 } from "../kernel/bytes.ts";
 import { Signal } from "../runtime/async/signal.ts";
-import type { Timer, Timers } from "../runtime/env/env.ts";
+import type { Env, Timer, Timers } from "../runtime/env/env.ts";
+import type { MemoryClaim } from "../runtime/env/memory-account.ts";
 import { toJson, type View } from "./values/json.ts";
 
 // A bounded queue of server-sent events. Holders send other nodes the same text that clients get.
@@ -22,6 +23,8 @@ export function eventText(name: string, view: View): string {
 export class EventQueue {
   readonly body: ReadableStream<Uint8Array>;
   readonly #timers: Timers;
+  /** Counts the events that wait. */
+  readonly #claim: MemoryClaim;
   readonly #subscribe: (push: Push) => readonly (() => void)[];
   readonly #queue: string[] = [];
   #dropped = 0;
@@ -31,8 +34,12 @@ export class EventQueue {
   #heartbeat: Timer | null = null;
 
   /** @param subscribe called when the reader begins to read; returns the functions that end the subscriptions */
-  constructor(timers: Timers, subscribe: (push: Push) => readonly (() => void)[]) {
+  constructor(
+    { account, timers }: Pick<Env, "account" | "timers">,
+    subscribe: (push: Push) => readonly (() => void)[],
+  ) {
     this.#timers = timers;
+    this.#claim = account.claim("streams");
     this.#subscribe = subscribe;
     // Nothing is subscribed until somebody reads: a HEAD request, or a client that left at once, leaves no subscription behind.
     this.body = new ReadableStream<Uint8Array>(
@@ -57,6 +64,7 @@ export class EventQueue {
     if (this.#queue.length === 0) return this.#isEnded ? controller.close() : undefined;
     if (this.#dropped > 0) this.#queue.unshift(eventText("dropped", { events: this.#dropped }));
     this.#dropped = 0;
+    this.#claim.release();
     controller.enqueue(utf8(this.#queue.splice(0).join("")));
   }
 
@@ -68,10 +76,13 @@ export class EventQueue {
   }
 
   #enqueue(text: string): void {
+    if (this.#stops?.length === 0) return;
+    let bytes = this.#claim.bytes + text.length;
     if (this.#queue.length >= MAX_QUEUED) {
-      this.#queue.shift();
+      bytes -= this.#queue.shift()?.length ?? 0;
       this.#dropped += 1;
     }
+    this.#claim.resize(bytes);
     this.#queue.push(text);
     this.#changed.notify();
   }
@@ -80,6 +91,7 @@ export class EventQueue {
   #cancel(): void {
     this.#isEnded = false;
     this.#close();
+    this.#claim.release();
   }
 
   #close(): void {

@@ -10,11 +10,13 @@ import { EVERYBODY } from "../security/auth/principal.ts";
 import type { RowKey } from "../storage/store.ts";
 import type { Context } from "./context.ts";
 import type { DatabaseDeps } from "./deps.ts";
+import { PageReads } from "./ranges/page-reads.ts";
 import { RequestMemory } from "./request-budget.ts";
 import { judgeOf } from "./rules/judge.ts";
 import { Deletions } from "./shard/deletions.ts";
 import { type LoadDocuments, makeDocumentLoader } from "./shard/document-loader.ts";
 import { Idempotency } from "./shard/idempotency.ts";
+import { StreamMemory } from "./stream-memory.ts";
 import { Tokens } from "./tokens/tokens.ts";
 import type { View } from "./values/json.ts";
 import { makeRecordViews, type ViewOf } from "./values/record-view.ts";
@@ -28,8 +30,10 @@ export interface LocalShard extends DatabaseDeps {
   readonly idempotency: Idempotency;
   readonly deletions: Deletions;
   readonly policies: Policies;
-  /** The memory of the requests in progress. All shards of a node share it. */
+  /** The memory of the requests, listings and streams in progress. All shards of a node share it. */
   readonly requestMemory: RequestMemory;
+  readonly pageReads: PageReads;
+  readonly streamMemory: StreamMemory;
   /** The view of a row that was read. */
   readonly recordViewOf: ViewOf;
   /** The same without a cache, for a row that was just written or scanned. */
@@ -48,7 +52,12 @@ export function openEverywhere(deps: DatabaseDeps, namesUnder: LocalShard["names
   const policies = new Policies(() => deps.plane.state);
   const requestMemory = new RequestMemory(deps.config, sizesOf(deps.env), deps.env.account);
   const idempotency = new Idempotency(deps.env.sha256, sizesOf(deps.env));
-  return open({ ...deps, requestMemory, namesUnder }, EVERYWHERE, policies, idempotency);
+  const memory = {
+    requestMemory,
+    pageReads: new PageReads(deps.env.account),
+    streamMemory: new StreamMemory(deps.env),
+  };
+  return open({ ...deps, ...memory, namesUnder }, EVERYWHERE, policies, idempotency);
 }
 
 /** Opens a shard of a home. It shares the node's policies and its idempotency cache. */
@@ -61,7 +70,7 @@ export function openHeld(
 }
 
 function open(
-  deps: DatabaseDeps & Pick<LocalShard, "requestMemory" | "namesUnder">,
+  deps: DatabaseDeps & Pick<LocalShard, "requestMemory" | "pageReads" | "streamMemory" | "namesUnder">,
   shard: Shard,
   policies: Policies,
   idempotency: Idempotency,

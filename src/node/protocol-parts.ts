@@ -16,10 +16,10 @@ import { Access } from "../security/auth/access.ts";
 export function openProtocolParts(deps: HttpDeps): ApiParts {
   const { config, env } = deps;
   const requests = new RequestStats();
-  // Access control reads role memberships from the database, and the database shares its stream budget.
+  // Access control reads role memberships from the database.
   const access: Access = new Access(config, deps, (...args) => openSetFeed(db.router, ...args));
   const db = openDatabase(
-    { ...deps, streamRoom: access.streamBudget, noteNotMet: (kind, level) => requests.noteNotMet(kind, level) },
+    { ...deps, noteNotMet: (kind, level) => requests.noteNotMet(kind, level) },
     { aead: env.aead, timers: env.timers, isBusy: watchRequestRate(requests, env.clock) },
   );
   return {

@@ -44,7 +44,13 @@ export { StoreFailedError } from "../storage/store.ts";
 export type { ExpiredKeys } from "./expiry/expired-keys.ts";
 export { isShortOfInodes, levelOf as roomLevelOf } from "./limits/disk-space.ts";
 export type { FollowerRpc } from "./peers/follower-rpc.ts";
-export type { ChangedKeys, FeedPosition } from "./read/changed-keys.ts";
+export {
+  type ChangedKeys,
+  type FeedPosition,
+  type KeyParts,
+  listedBytes,
+  type TakenKeys,
+} from "./read/changed-keys.ts";
 export type { ReplicaEvent } from "./read/event-bus.ts";
 export { dotsIn } from "./read/log-positions.ts";
 export { START_BITS_MODULUS, type VectorSummaries } from "./read/vector-summaries.ts";

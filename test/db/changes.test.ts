@@ -2,6 +2,7 @@ import { describe, expect, it } from "vitest";
 import type { WatchRequest } from "../../src/db/changes/changes.ts";
 import { LINES, type Texts } from "../../src/db/changes/feed-forms.ts";
 import { present } from "../../src/kernel/assert.ts";
+import { concatBytes, fromUtf8 } from "../../src/kernel/bytes.ts";
 import { Principal } from "../../src/security/auth/principal.ts";
 import { makeNode } from "../api/http/harness.ts";
 import { contextWith, SETUPS } from "./setups.ts";
@@ -12,7 +13,7 @@ const ALL: WatchRequest = { bucket: "b", prefix: "", since: null, form: LINES };
 async function told(feed: Texts, count: number): Promise<{ keys: string[]; token: string }> {
   const keys: string[] = [];
   for (;;)
-    for (const line of present(await feed.next(), "the feed goes on")
+    for (const line of fromUtf8(concatBytes(present(await feed.next(), "the feed goes on")))
       .split("\n")
       .filter(Boolean)) {
       const { kind, data, token } = JSON.parse(line);

@@ -31,7 +31,7 @@ const keysOf = ({ items }: KeyPage): string[] => items.map(({ text }) => JSON.pa
 async function exported(db: Database, context: Context, bucket?: string): Promise<string[]> {
   const { pages } = await db.ranges.export(context, { bucket, prefix: "" });
   const lines: string[] = [];
-  for await (const page of pages) lines.push(...fromUtf8(page).trimEnd().split("\n"));
+  for await (const page of pages) lines.push(...page.flatMap((text) => fromUtf8(text).trimEnd().split("\n")));
   return lines;
 }
 

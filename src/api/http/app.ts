@@ -34,7 +34,15 @@ import { scrape } from "../metrics/metrics.ts";
 import { METRICS_ELSEWHERE, routesElsewhere, withHints } from "./aliases.ts";
 import { Forwarding } from "./forward/forwarding.ts";
 import { type Handlers, withFollowers } from "./forward/upstream-proxy.ts";
-import { type Api, type ApiParts, baseHeaders, makeApi, problemAnswer, toResponse } from "./handler/api.ts";
+import {
+  type Api,
+  type ApiParts,
+  baseHeaders,
+  makeApi,
+  mustFitBody,
+  problemAnswer,
+  toResponse,
+} from "./handler/api.ts";
 import type { Route } from "./handler/route.ts";
 import { checkRouteConditions } from "./handler/route-conditions.ts";
 import { beforeRoute, readKeys, readsBySets } from "./handler/set-reads.ts";
@@ -43,6 +51,7 @@ import { pageRoutes } from "./pages.ts";
 import { KV, kv, OPS, ops } from "./records/kv.ts";
 import { makeRoutes } from "./routes.ts";
 import { demand } from "./security/rights.ts";
+import { withinMemory } from "./streams/counted-stream.ts";
 import { makeSockets } from "./streams/sockets.ts";
 import { whileAllowed, whileCounted } from "./streams/stream-guard.ts";
 import { makeStreamSockets } from "./streams/stream-socket.ts";
@@ -95,6 +104,7 @@ export function makeApp(deps: ApiParts): App {
       // A PUT whose body has arrived builds nothing from it.
       if (hasContent(call) && !(call.method === "PUT" && call.body)) call.budget = api.requestMemory.forRequest();
       response = preflight ?? conditionalAnswer(call, await handleKeys(api, handlers, call, isOps));
+      if (response.body) mustFitBody(api, call, response.body);
       const setsUpdated = api.setWrites.afterWrite(call, isOps ? OPS : KV, response);
       if (setsUpdated) await setsUpdated;
     } catch (error) {
@@ -115,6 +125,7 @@ export function makeApp(deps: ApiParts): App {
       const preflight = origins.preflight(call);
       call.budget = api.requestMemory.forRequest();
       response = preflight ? toResponse(preflight) : conditionalResponse(call, await table.fetch(request, bindings));
+      response = withinMemory(api, response);
     } catch (error) {
       response = toResponse(problemAnswer(api, call, error));
     }

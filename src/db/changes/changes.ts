@@ -19,8 +19,9 @@ import {
   scopeFor,
 } from "../tokens/feed-token.ts";
 import { toJson } from "../values/json.ts";
-import { Feed, type FeedChunk, type FeedOptions, type FeedStart, isEmpty } from "./feed.ts";
+import { FEED_BYTES, Feed, type FeedChunk, type FeedOptions, type FeedStart, isEmpty } from "./feed.ts";
 import { ANEW, EARLY, type Form, type Texts } from "./feed-forms.ts";
+import { encodeText } from "./feed-text.ts";
 import { HomeFeeds } from "./home-feeds.ts";
 import { Readers, type Subscription } from "./readers.ts";
 
@@ -42,11 +43,12 @@ export interface WatchRequest {
 
 export class Changes {
   readonly #everywhere: LocalShard;
-  readonly #readers = new Readers();
+  readonly #readers: Readers;
   readonly #homes: HomeFeeds;
 
   constructor(router: Router) {
     this.#everywhere = router.everywhere;
+    this.#readers = new Readers(router.everywhere.streamMemory);
     this.#homes = new HomeFeeds(router, this.#readers);
   }
 
@@ -66,7 +68,7 @@ export class Changes {
     let release: (() => void) | undefined;
     const start = await prepareWhileReadable(local, async () => {
       await meetForSnapshot(local, subscription.session, subscription.scope.bucket);
-      release ??= this.#readers.take(caller, subscription.scope.bucket);
+      release ??= this.#readers.take(caller, subscription.scope.bucket, FEED_BYTES);
       return resolveStart(local, opening);
     }).catch((error: unknown) => {
       release?.();
@@ -75,7 +77,7 @@ export class Changes {
     const feed = new Feed(local, { ...subscription, ...start });
     feed.onEnd = () => release?.();
     const textOf = makeTexts(local, subscription);
-    const next = async (): Promise<string | null> => {
+    const next = async (): Promise<Uint8Array[] | null> => {
       const chunk = await feed.next();
       return chunk && textOf(chunk);
     };
@@ -135,7 +137,7 @@ async function resolveStart({ replica }: LocalShard, { start, beforeSnapshot }: 
 function makeTexts(
   { tokens, replica }: LocalShard,
   { scope, form, since }: Subscription,
-): (chunk: FeedChunk) => string {
+): (chunk: FeedChunk) => Uint8Array[] {
   let isFirst = since === null;
   // Once a token is too long, keep using shorter ones: vectors seldom shrink, and testing whether they fit costs as much as a token.
   let detail = 0;
@@ -149,12 +151,14 @@ function makeTexts(
     return token === null ? "" : form.event("token", json, token);
   };
   return (chunk) => {
-    if (isEmpty(chunk)) return form.heartbeat;
+    if (isEmpty(chunk)) return encodeText(form.heartbeat);
     // A device stores nothing until it gets a token, so it needs no intermediate position. Each of its tokens means that it is up to date.
-    if (!chunk.isSnapshot)
-      return tokenOf(scope.marks ? undefined : chunk.before, EARLY) + chunk.text + tokenOf(chunk.after);
+    if (!chunk.isSnapshot) {
+      const early = tokenOf(scope.marks ? undefined : chunk.before, EARLY);
+      return [...encodeText(early), ...chunk.text, ...encodeText(tokenOf(chunk.after))];
+    }
     const id = isFirst ? null : ANEW;
     isFirst = false;
-    return form.event("snapshot", toJson({ bucket: scope.bucket, prefix: scope.prefix }), id);
+    return encodeText(form.event("snapshot", toJson({ bucket: scope.bucket, prefix: scope.prefix }), id));
   };
 }

@@ -45,7 +45,7 @@ export const LINES: Form = {
 
 /** The text of a stream, produced on demand as the reader reads. */
 export interface Texts {
-  /** Resolves with null at the stream's end. */
-  next(): Promise<string | null>;
+  /** Resolves with null at the stream's end. The caller may take the buffers out of the list. They count until the next call. */
+  next(): Promise<Uint8Array[] | null>;
   end(): void;
 }

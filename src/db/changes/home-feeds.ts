@@ -15,16 +15,17 @@ import {
   type Scope,
 } from "../tokens/feed-token.ts";
 import { formsOf, holderHash, type ReportedPosition, type ResumePoint, readPlaces } from "../tokens/shard-positions.ts";
+import { feedPageBytes } from "./feed.ts";
 import { ANEW, LINES, type Texts } from "./feed-forms.ts";
 import { MergedFeed } from "./merged-feed.ts";
 import type { Readers, Subscription } from "./readers.ts";
-import { type ShardFeed, ShardFeeds } from "./shard-feeds.ts";
+import { SHARD_BYTES, type ShardFeed, ShardFeeds } from "./shard-feeds.ts";
 
 /** Limit for the shard feeds of all readers at this node. Each may use a channel, and a link must have channels left for other calls. */
 export const FOLLOWED_MAX = 8_000;
-/** The read-ahead of one reader: the total for its shards, and the minimum per shard. Higher: faster over long distances. Lower: less
+/** The shards of one reader share a page as their read-ahead, but each gets this much. Higher: faster over long distances. Lower: less
  *  memory for slow readers. */
-const AHEAD_BYTES = { all: 2 ** 20, each: 2 ** 14 };
+const AHEAD_BYTES_MIN = 2 ** 14;
 
 /** Opens the change feeds of buckets in homes. */
 export class HomeFeeds {
@@ -47,6 +48,7 @@ export class HomeFeeds {
     const release = this.#admit(context, scope.bucket, home);
     const feed = new MergedFeed({
       env: local.env,
+      page: local.streamMemory.page(),
       scope,
       form,
       shards: shardsOf(home),
@@ -73,7 +75,7 @@ export class HomeFeeds {
         "too-many-streams",
         `the change feeds at this node can follow at most ${FOLLOWED_MAX} shards together, and this bucket has ${shards}: retry at another node`,
       );
-    const release = this.#readers.take(caller, bucket);
+    const release = this.#readers.take(caller, bucket, shards * SHARD_BYTES);
     this.#followed += shards;
     return release;
   }
@@ -99,7 +101,7 @@ export class HomeFeeds {
     const { state } = this.#router.everywhere.plane;
     const { scope, form, session } = subscription;
     if (!state || !isServedBy(this.#router.everywhere, scope.bucket, shard)) throw new Moved();
-    const pieceBytes = Math.max(AHEAD_BYTES.each, AHEAD_BYTES.all / home.shards);
+    const pieceBytes = Math.max(AHEAD_BYTES_MIN, Math.floor(feedPageBytes(this.#router.everywhere) / home.shards));
     const lastHolder = holdersOf(state, shard)?.holds.find((node) => holderHash(node) === resumed.teller);
     const { start, beforeSnapshot } = resumed;
     const ofDevice = scope.marks && beforeSnapshot && { beforeSnapshot };

@@ -4,11 +4,14 @@ import type { Env, Timer } from "../../runtime/env/env.ts";
 import { HEARTBEAT_MS } from "../event-queue.ts";
 import { problemOf } from "../problems.ts";
 import { FeedFailover } from "../router/feed-failover.ts";
+import type { Page } from "../stream-memory.ts";
 import type { Scope } from "../tokens/feed-token.ts";
 import { type FullPlace, holderHash, type ReportedPosition, type ResumePoint } from "../tokens/shard-positions.ts";
 import { toJson } from "../values/json.ts";
 import { ANEW, EARLY, type Form, type Texts } from "./feed-forms.ts";
-import type { ShardChunk, ShardFeed } from "./shard-feeds.ts";
+import { encodeText } from "./feed-text.ts";
+import type { ShardChunk } from "./remote-feed.ts";
+import type { ShardFeed } from "./shard-feeds.ts";
 
 // Fan-in of the feeds of a home's shards, with failover between holders.
 
@@ -22,6 +25,8 @@ export const WITHOUT_HOLDER_MS = 30_000;
 
 export interface MergedOptions {
   readonly env: Pick<Env, "timers" | "clock">;
+  /** Counts the text that the reader has yet to take. */
+  readonly page: Page;
   readonly scope: Scope;
   readonly form: Form;
   readonly shards: readonly Shard[];
@@ -56,7 +61,7 @@ export class MergedFeed implements Texts {
   readonly #ready = new Map<Part, { readonly piece: ShardChunk; readonly node: string }>();
   /** Shards from which the reader may have an incomplete group of changes. A token is sent only while this set is empty. */
   readonly #unfinished = new Set<Part>();
-  #text = "";
+  #text: Uint8Array[] = [];
   #isTokenDue = false;
   #isHeartbeatDue = false;
   #wasRead = false;
@@ -78,7 +83,7 @@ export class MergedFeed implements Texts {
     before: readonly ResumePoint[] = [],
   ): Promise<void> {
     const isSnapshot = from === "snapshot" || from === ANEW;
-    if (isSnapshot) this.#text = this.#snapshot(from === ANEW ? ANEW : null);
+    if (isSnapshot) this.#text = encodeText(this.#snapshot(from === ANEW ? ANEW : null));
     const startOf = (index: number): ResumePoint =>
       (typeof from === "object" ? from[index] : undefined) ?? { start: from === "now" ? "now" : "snapshot" };
     // A holder may find that it can't resume from a position, and begin a snapshot.
@@ -93,13 +98,18 @@ export class MergedFeed implements Texts {
     if (!this.#isEnded) this.#scheduleHeartbeat();
   }
 
-  async next(): Promise<string | null> {
+  async next(): Promise<Uint8Array[] | null> {
+    const { page, form } = this.#options;
     this.#wasRead = true;
+    page.release();
     while (!this.#isEnded) {
       this.#gather();
-      const text = this.#text || (this.#isHeartbeatDue ? this.#options.form.heartbeat : "");
-      [this.#text, this.#isHeartbeatDue] = ["", false];
-      if (text !== "") return text;
+      const text = this.#text.length === 0 && this.#isHeartbeatDue ? encodeText(form.heartbeat) : this.#text;
+      [this.#text, this.#isHeartbeatDue] = [[], false];
+      if (text.length > 0) {
+        page.hold(text);
+        return text;
+      }
       await this.#changed.wait();
     }
     if (this.#failure) throw this.#failure.error;
@@ -117,6 +127,7 @@ export class MergedFeed implements Texts {
     this.#isEnded = true;
     this.#endParts();
     this.#heartbeat?.cancel();
+    this.#options.page.close();
     this.#options.onEnd();
     this.#changed.notify();
   }
@@ -149,25 +160,26 @@ export class MergedFeed implements Texts {
   }
 
   #passOne(part: Part, { before, text, after }: ShardChunk, teller: number): void {
+    const hasText = text.length > 0;
     // A chunk without text only reports where the holder has begun, which the stream may know already.
-    if (before && (text !== "" || !part.reported))
+    if (before && (hasText || !part.reported))
       part.reported = { place: before, teller: part.reported?.teller ?? teller };
     // Records that were read after a clock jump must follow a token that records the jump.
-    if (before && text !== "" && !this.#options.scope.marks) this.#text += this.#token(EARLY);
-    this.#text += text;
-    part.hasSent ||= text !== "";
+    if (before && hasText && !this.#options.scope.marks) this.#text.push(...encodeText(this.#token(EARLY)));
+    this.#text.push(...text);
+    part.hasSent ||= hasText;
     if (after) {
       part.reported = { place: after, teller };
       this.#unfinished.delete(part);
       this.#isTokenDue = true;
-    } else if (text !== "") this.#unfinished.add(part);
+    } else if (hasText) this.#unfinished.add(part);
     part.taken.notify();
   }
 
   #passToken(): void {
     if (!this.#isTokenDue || this.#unfinished.size > 0) return;
     this.#isTokenDue = false;
-    this.#text += this.#token();
+    this.#text.push(...encodeText(this.#token()));
   }
 
   #token(json = "{}"): string {
@@ -189,7 +201,7 @@ export class MergedFeed implements Texts {
    *  @param lost a shard that has lost data which the reader saw. Its old position is dropped, or its next holder would restart again */
   #restart(lost: Part | null = null): void {
     this.#endParts();
-    this.#text = this.#snapshot(ANEW);
+    this.#text = encodeText(this.#snapshot(ANEW));
     this.#newParts(
       this.#parts.map((part) => (part === lost ? undefined : (part.reported?.place ?? part.beforeSnapshot))),
     );

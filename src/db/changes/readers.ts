@@ -1,5 +1,6 @@
 import { ProblemError } from "../../kernel/problem-error.ts";
 import type { Principal } from "../../security/auth/principal.ts";
+import { noStreamMemory, type StreamMemory } from "../stream-memory.ts";
 import type { Scope } from "../tokens/feed-token.ts";
 import type { Form } from "./feed-forms.ts";
 
@@ -23,15 +24,23 @@ export interface Subscription {
 export class Readers {
   readonly #ofBuckets = { count: 0, max: READERS_MAX, what: "readers of changes" };
   readonly #ofKeys = { count: 0, max: READERS_OF_KEYS_MAX, what: "readers of changes with rules on keys" };
+  readonly #memory: StreamMemory;
 
-  /** Counts a reader until the returned function is called. Throws 503 if the limit is reached. */
-  take(caller: Principal, bucket: string): () => void {
+  constructor(memory: StreamMemory) {
+    this.#memory = memory;
+  }
+
+  /** Counts a reader and its fixed cost until the returned function is called. Throws 503 if either doesn't fit. */
+  take(caller: Principal, bucket: string, bytes: number): () => void {
     const kind = caller.may("read", bucket) ? this.#ofBuckets : this.#ofKeys;
     if (kind.count >= kind.max)
       throw new ProblemError("too-many-streams", `this node serves at most ${kind.max} ${kind.what}`);
+    const claim = this.#memory.tryClaim(bytes);
+    if (!claim) throw noStreamMemory();
     kind.count += 1;
     return () => {
       kind.count -= 1;
+      claim.release();
     };
   }
 }

@@ -2,11 +2,10 @@ import { z } from "zod";
 import type { Shard } from "../../cluster/placement/shard-map.ts";
 import type { HeldShard } from "../../cluster/placement/shards/held-shard.ts";
 import { homeOf } from "../../core/metadata/homes.ts";
-import { EMPTY_BYTES, fromUtf8, utf8 } from "../../kernel/bytes.ts";
 import { Unavailable } from "../../replica/api.ts";
+import type { MemoryClaim } from "../../runtime/env/memory-account.ts";
 import type { Channel, Message } from "../../runtime/transport/channels.ts";
 import { count, parseBody } from "../../runtime/transport/frames.ts";
-import { LinkError } from "../../runtime/transport/link.ts";
 import { rangesSchema, scanning } from "../../security/auth/covered-keys.ts";
 import { bytesAtHolder } from "../../security/auth/stream-budget.ts";
 import { prepareWhileReadable } from "../consistency/readiness.ts";
@@ -21,17 +20,17 @@ import {
   fromFull,
   fullSchema,
   isTooLong,
-  placeSchema,
   type ShardPosition,
   type Start,
   seenBytes,
   shardPositionOf,
   startSchema,
 } from "../tokens/shard-positions.ts";
-import { Feed, type FeedChunk, type FeedOptions, isEmpty } from "./feed.ts";
+import { FEED_BYTES, Feed, type FeedOptions, isEmpty } from "./feed.ts";
 import { EVENTS, LINES } from "./feed-forms.ts";
+import { type ChunkStream, RemoteFeed, type ShardChunk, sendChunks } from "./remote-feed.ts";
 
-// Streaming RPC for the feed of one shard, with credit-based flow control.
+// Streaming RPC for the feed of one shard.
 
 /** Limit for the records of one shard that are read to build a device's token. Higher: the tokens of larger local stores outlast the log,
  *  but each token takes more work. */
@@ -43,8 +42,8 @@ const ARRIVAL_MS = 1_000;
 const KIND = "changes";
 /** Feeds that a holder serves of one shard, for the readers of all nodes. */
 const FEEDS_MAX = 4_000;
-/** The overhead of a chunk for flow control, in addition to its text. */
-const CHUNK_OVERHEAD_BYTES = 1_024;
+/** What one shard of a reader takes at the reader's node besides the feed itself, and what a channel takes at the holder. */
+export const SHARD_BYTES = 3_000;
 
 const requestSchema = z.object({
   scope: z.object({
@@ -61,21 +60,6 @@ const requestSchema = z.object({
   pieceBytes: count,
 });
 export type FeedRequest = z.infer<typeof requestSchema>;
-
-const chunkHead = z.object({
-  isSnapshot: z.boolean().optional(),
-  isLost: z.boolean().optional(),
-  before: placeSchema.optional(),
-  after: placeSchema.optional(),
-});
-
-export type ShardChunk = FeedChunk<ShardPosition>;
-
-interface ChunkStream {
-  /** Resolves with null once the feed has ended, for whatever reason. No chunk is empty. */
-  next(): Promise<ShardChunk | null>;
-  end(): void;
-}
 
 /** The feed of one shard from one holder. */
 export interface ShardFeed extends ChunkStream {
@@ -114,34 +98,37 @@ export class ShardFeeds {
       node,
       needsFit: true,
     });
-    if (!reached.here) return remoteFeed(reached.node, reached.channel, reached.first);
+    const { streamMemory } = this.#router.everywhere;
+    if (!reached.here) {
+      const feed = new RemoteFeed(streamMemory, reached.channel, reached.first);
+      return { node: reached.node, first: feed.first, next: () => feed.next(), end: () => feed.end() };
+    }
     const { here } = reached;
     const local = this.#router.localShard(here);
-    const ruleBytes = bytesAtHolder(request.scope.ranges, false);
     const from = await prepareWhileReadable(local, async () => {
       await meetForSnapshot(local, request.session, request.scope.bucket);
-      this.#mustHaveRoom(here, ruleBytes);
+      if (this.#isFull(here))
+        throw new Unavailable(
+          "too-many-streams",
+          `a holder serves at most ${FEEDS_MAX} readers of shard ${shard.name}`,
+        );
       return this.#resolveStart(here, request.start);
     });
-    const chunks = this.#openChunks(here, request, from, ruleBytes);
+    const claim = streamMemory.tryClaim(FEED_BYTES + bytesAtHolder(request.scope.ranges, false));
+    if (!claim)
+      throw new Unavailable("too-many-streams", `a holder of shard ${shard.name} has no memory left for this reader`);
+    const chunks = this.#openChunks(here, request, from, claim);
     const first = await chunks.next();
     if (!first) throw new Unavailable("moved", `this node no longer serves shard ${shard.name}: try again`);
     return { ...chunks, node: here.replica.node, first };
-  }
-
-  #mustHaveRoom(held: HeldShard, ruleBytes: number): void {
-    const { name } = held.shard;
-    if (this.#isFull(held))
-      throw new Unavailable("too-many-streams", `a holder serves at most ${FEEDS_MAX} readers of shard ${name}`);
-    if (!this.#router.everywhere.streamRoom.fits(ruleBytes))
-      throw new Unavailable("too-many-streams", `a holder of shard ${name} has no memory left for this reader's rules`);
   }
 
   #isFull(held: HeldShard): boolean {
     return (this.#open.get(held) ?? 0) >= FEEDS_MAX;
   }
 
-  #openChunks(held: HeldShard, request: FeedRequest, from: FeedOptions["from"], ruleBytes: number): ChunkStream {
+  /** @param claim is released when the feed ends */
+  #openChunks(held: HeldShard, request: FeedRequest, from: FeedOptions["from"], claim: MemoryClaim): ChunkStream {
     const { scope, isLines, pieceBytes } = request;
     const local = this.#router.localShard(held);
     const beforeSnapshot = request.beforeSnapshot && fromFull(request.beforeSnapshot).reached;
@@ -149,10 +136,9 @@ export class ShardFeeds {
     const addOpen = (more: number): void => void this.#open.set(held, (this.#open.get(held) ?? 0) + more);
     let stop = (): void => {};
     addOpen(1);
-    const release = this.#router.everywhere.streamRoom.add(ruleBytes);
     feed.onEnd = () => {
       addOpen(-1);
-      release();
+      claim.release();
       stop();
     };
     stop = held.onEnd(() => feed.end());
@@ -201,54 +187,27 @@ export class ShardFeeds {
     }
   }
 
-  /** The requesting node acknowledges each chunk after forwarding it. A channel's own window is too large for a reader of many shards. */
   async #serve(held: HeldShard, channel: Channel, first: Message): Promise<void> {
     const request = parseBody(requestSchema, first.head);
-    const ruleBytes = bytesAtHolder(request.scope.ranges, true);
     if (request.session !== undefined && held.isReady && !(await this.#hasSession(held, request)))
       return channel.refuse("not-ready");
-    if (!held.isWhole || this.#isFull(held) || !this.#router.everywhere.streamRoom.fits(ruleBytes))
-      return channel.refuse("not-ready");
+    if (!held.isWhole || this.#isFull(held)) return channel.refuse("not-ready");
     const from = await this.#resolveStart(held, request.start);
+    const { streamMemory } = this.#router.everywhere;
     // During that wait, a holder that has just started may have reached a peer that is ahead of it.
-    if (!held.isWhole) return channel.refuse("not-ready");
-    const chunks = this.#openChunks(held, request, from, ruleBytes);
+    const claim =
+      held.isWhole && streamMemory.tryClaim(FEED_BYTES + SHARD_BYTES + bytesAtHolder(request.scope.ranges, true));
+    if (!claim) return channel.refuse("not-ready");
+    const chunks = this.#openChunks(held, request, from, claim);
     const stop = held.onEnd(() => channel.close("the node no longer holds this shard"));
-    channel.onEnd = () => chunks.end();
-    const unread: number[] = [];
     try {
-      for (let chunk = await chunks.next(); chunk && !channel.isEnded; chunk = await chunks.next()) {
-        const { text, ...head } = chunk;
-        channel.send({ head, bytes: utf8(text) });
-        unread.push(text.length + CHUNK_OVERHEAD_BYTES + (chunk.after?.vectors.length ?? 0));
-        while (unread.reduce((sum, bytes) => sum + bytes, 0) > request.pieceBytes) {
-          await channel.next();
-          unread.shift();
-        }
-      }
+      await sendChunks(streamMemory, channel, chunks, request.pieceBytes);
       channel.close("the feed has ended");
     } finally {
       chunks.end();
       stop();
     }
   }
-}
-
-function remoteFeed(node: string, channel: Channel, first: Message): ShardFeed {
-  const next = async (): Promise<ShardChunk | null> => {
-    channel.send({});
-    try {
-      return decodeChunk(await channel.next());
-    } catch (error) {
-      if (error instanceof LinkError) return null;
-      throw error;
-    }
-  };
-  return { node, first: decodeChunk(first), next, end: () => channel.close("the reader has left") };
-}
-
-function decodeChunk({ head, bytes = EMPTY_BYTES }: Message): ShardChunk {
-  return { ...parseBody(chunkHead, head), text: fromUtf8(bytes) };
 }
 
 /** A short position can be expanded to what a device saw only while the log reaches back to it. So a position that may be shortened also
@@ -262,7 +221,9 @@ async function withShown(
   const { bucket, prefix, ranges, marks } = scope;
   const home = local.plane.state && homeOf(local.plane.state, bucket);
   if (!marks || !home || !isTooLong(position, home.shards)) return position;
-  const { rows, next } = await scanning(local.replica, ranges).scan({ bucket, prefix, ...RECORDS });
+  const { rows, next } = await local.pageReads.run(RECORDS.maxBytes, () =>
+    scanning(local.replica, ranges).scan({ bucket, prefix, ...RECORDS }),
+  );
   if (next !== null) return position;
   const vectors = new Map(reached.seen.map(({ partition, vector }) => [partition, vector]));
   const shown = rows.map(({ partition, row }) => {

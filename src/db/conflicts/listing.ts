@@ -88,8 +88,10 @@ export async function conflictsPage(
   const { order, limit, after, cursorAt } = pagingOf(local, query);
   const walk = await walkOf(local, caller, filter.bucket, after);
   if (walk === null) return { rows: [], next: null, cursor: undefined };
-  const range = { order, ...filter, limit, maxBytes: PAGE_BYTES, ...walk.range };
-  const page = await conflictsWithin(local, caller.keyRanges("read", range.bucket ?? ""), range);
+  const range = { order, ...filter, limit, ...walk.range };
+  const page = await local.pageReads.run(PAGE_BYTES, (maxBytes) =>
+    conflictsWithin(local, caller.keyRanges("read", range.bucket ?? ""), { ...range, maxBytes }),
+  );
   const openedMs = new Map(page.rows.map((row) => [`${row.bucket}/${row.key}`, row.openedMs]));
   const opened = ({ bucket, key }: RowKey): number => openedMs.get(`${bucket}/${key}`) ?? 0;
   const { rows, next: last } = await loadPage(local, page);

@@ -63,25 +63,54 @@ export async function mergedPage(
   const items: MergedPage["items"][number][] = [];
   const missing = new Set<string>();
   let [{ shards }, cursor, bytes] = [scope, query.cursor, 0];
-  for (let round = 0; round < ROUNDS_MAX && items.length < limit && bytes < PAGE_BYTES; round++) {
+  const maxBytes = everywhere.pageReads.pageBytes(PAGE_BYTES);
+  for (let round = 0; round < ROUNDS_MAX && items.length < limit && bytes < maxBytes; round++) {
     const left = limit - items.length;
     const limitPerShard = Math.min(left, (Math.ceil(left / shards.length) + 2) * 2 ** round);
     const request = { ...query, cursor, limit: limitPerShard };
-    const pages = await callAll({ ...scope, shards }, missing, (shard) => fetchPage(shard, request));
+    const received: MergedPage["items"][number][] = [];
+    /** The last conflict that was kept, each time when the replicas had returned more than a page. */
+    const cuts: OpeningPlace[] = [];
+    const gathered = everywhere.pageReads.gathering();
+    const pages = await callAll({ ...scope, shards }, missing, async (shard) => {
+      const { items: own, next } = await fetchPage(shard, request);
+      received.push(...own.map((item) => ({ ...item, shard })));
+      const isCut = keepFirst(received.sort(compare), maxBytes);
+      if (isCut) cuts.push(...received.slice(-1).map(placeOf));
+      gathered.add(bytesOf(own));
+      return { next, last: own.slice(-1).map(placeOf) };
+    }).finally(gathered.release);
     // Items are complete only up to the earliest position at which a replica stopped: beyond it, that replica may have more.
-    const [completeUpTo] = pages.flatMap(({ said }) => said.next ?? []).sort(compare);
-    const received = pages.flatMap(({ shard, said }) => said.items.map((item) => ({ ...item, shard }))).sort(compare);
+    const [completeUpTo] = [...cuts, ...pages.flatMap(({ said }) => said.next ?? [])].sort(compare);
     const certain = received.filter((item) => !completeUpTo || compare(item, completeUpTo) <= 0);
     items.push(...certain.slice(0, left));
-    bytes = items.reduce((sum, { json }) => sum + json.length, 0);
+    bytes = bytesOf(items);
     const reached = certain.length > left ? certain[left - 1] : completeUpTo;
     cursor = reached && cursorAt(reached);
     if (!reached) break;
-    const hasMore = ({ items: own, next }: ShardPage): boolean =>
-      next !== null || own.some((item) => compare(item, reached) > 0);
-    shards = pages.flatMap(({ shard, said }) => (hasMore(said) ? [shard] : []));
+    shards = pages.flatMap(({ shard, said: { next, last } }) =>
+      next !== null || last.some((place) => compare(place, reached) > 0) ? [shard] : [],
+    );
   }
   return { items, cursor, missing };
+}
+
+function bytesOf(items: readonly Listed[]): number {
+  return items.reduce((sum, { json }) => sum + json.length, 0);
+}
+
+function placeOf({ bucket, key, openedMs }: OpeningPlace): OpeningPlace {
+  return { bucket, key, openedMs };
+}
+
+/** Removes the items after the one that reaches `maxBytes`. Returns false if there are none. */
+function keepFirst(items: Listed[], maxBytes: number): boolean {
+  let bytes = 0;
+  const last = items.findIndex(({ json }) => {
+    bytes += json.length;
+    return bytes >= maxBytes;
+  });
+  return last >= 0 && items.splice(last + 1).length > 0;
 }
 
 function byKey(a: OpeningPlace, b: OpeningPlace): number {

@@ -2,6 +2,7 @@ import { allShards, EVERYWHERE, type Shard, shardsOfBucket } from "../../cluster
 import { nameOfHome } from "../../core/metadata/generations.ts";
 import { ProblemError } from "../../kernel/problem-error.ts";
 import { problemOf } from "../problems.ts";
+import { NoMemory } from "../request-budget.ts";
 import { homesLeftOut } from "../router/fan-out.ts";
 import type { Router } from "../router/router.ts";
 import { shardNameOf } from "../tokens/conflict-ids.ts";
@@ -63,7 +64,7 @@ export async function callAll<T>(
     try {
       return [{ shard, said: await call(shard) }];
     } catch (error) {
-      if (needsAll || (problemOf(error)?.problem.status ?? 0) < 503) throw error;
+      if (needsAll || error instanceof NoMemory || (problemOf(error)?.problem.status ?? 0) < 503) throw error;
       missing.add(shard.name);
       return [];
     }

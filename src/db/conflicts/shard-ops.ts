@@ -214,7 +214,7 @@ export const EVENTS: ShardOp<EventFilter, EventSource> = {
         "cache-control": "no-store",
         "x-accel-buffering": "no",
       },
-      body: new EventQueue(holder.env.timers, (push) => [source(({ name, data }) => push(name, data)).stop]).body,
+      body: new EventQueue(holder.env, (push) => [source(({ name, data }) => push(name, data)).stop]).body,
     }),
     output(reply) {
       const reader = readerOf(reply);

@@ -24,7 +24,7 @@ export function eventsOf(local: LocalShard, { caller }: Context, key: RowKey): R
       `this node serves at most ${MAX_STREAMS} streams of documents' edits: close one, or use another node`,
     );
   caller.mustRecord("read", key.bucket, key.key);
-  const queue: EventQueue = new EventQueue(local.env.timers, (push) => {
+  const queue: EventQueue = new EventQueue(local.env, (push) => {
     streams.set(local.replica, open() + 1);
     return [
       subscribe(local, key, push),

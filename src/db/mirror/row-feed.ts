@@ -1,5 +1,7 @@
 import type { Row } from "../../../crdt/index.ts";
 import { Signal } from "../../runtime/async/signal.ts";
+import type { MemoryClaim } from "../../runtime/env/memory-account.ts";
+import { sizeOfRead } from "../../security/auth/covered-keys.ts";
 import { mayContinue } from "../consistency/readiness.ts";
 import { type LocalShard, onRelease } from "../local-shard.ts";
 import { onLeaving } from "../router/bucket-home.ts";
@@ -10,8 +12,9 @@ import type { Mirrored } from "./source.ts";
 
 /** If the reader falls further behind than this many keys, the feed ends and the reader starts over. */
 const CHANGED_MAX = 100_000;
-/** Changed rows that are read and sent together. */
+/** Changed rows that are read and sent together, if there is room for as many rows of the largest size. */
 const BATCH_ROWS = 16;
+const PAGE = { limit: 500, maxBytes: 2 ** 20 };
 
 export interface RowBatch {
   /** The row of a deleted record is empty. */
@@ -35,6 +38,8 @@ export interface RowFeed {
 export class LocalRowFeed implements RowFeed {
   readonly node: string;
   readonly #local: LocalShard;
+  /** Counts the batch that the reader has. */
+  readonly #claim: MemoryClaim;
   readonly #batches: AsyncGenerator<RowBatch, undefined>;
   readonly #changed = new Set<string>();
   readonly #stops: (() => void)[] = [];
@@ -47,6 +52,7 @@ export class LocalRowFeed implements RowFeed {
     const end = (): void => this.end();
     this.node = local.replica.node;
     this.#local = local;
+    this.#claim = local.env.account.claim("background");
     this.#batches = this.#read(rows, bucket, prefix);
     const unfollow = rows.follow((changed) => {
       if (changed.bucket !== bucket || !changed.key.startsWith(prefix)) return;
@@ -57,7 +63,9 @@ export class LocalRowFeed implements RowFeed {
   }
 
   async next(): Promise<RowBatch | null> {
+    this.#claim.release();
     const read = this.#isEnded ? undefined : await this.#batches.next().catch(ignoreTransient);
+    this.#claim.resize(read?.value?.rows.reduce((sum, row) => sum + sizeOfRead(row), 0) ?? 0);
     // Drop rows that were read after the feed ended: they may reflect the old home deleting its replica.
     if (read?.value && (await mayContinue(this.#local, false)) && !this.#isEnded) return read.value;
     this.end();
@@ -71,22 +79,27 @@ export class LocalRowFeed implements RowFeed {
 
   end(): void {
     this.#isEnded = true;
+    this.#claim.release();
     for (const stop of this.#stops.splice(0)) stop();
     this.#wakeup.notify();
   }
 
   async *#read(rows: Rows, bucket: string, prefix: string): AsyncGenerator<RowBatch, undefined> {
+    const { env, config } = this.#local;
+    const stepBytes = (wanted: number): number => env.account.stepBytes("background", wanted);
     let after: string | undefined;
     do {
-      const page = await rows.page(bucket, prefix, after);
+      const page = await rows.page(bucket, prefix, after, PAGE.limit, stepBytes(PAGE.maxBytes));
       yield { rows: page.rows };
       after = page.next?.key;
     } while (after !== undefined);
     for (let passed = -1; !this.#isEnded;) {
       const [barrier, keys] = [this.#barrier, [...this.#changed]];
       this.#changed.clear();
-      for (let at = 0; at < keys.length; at += BATCH_ROWS) {
-        const some = keys.slice(at, at + BATCH_ROWS);
+      for (let at = 0; at < keys.length;) {
+        const { rowBytes } = config.limits;
+        const some = keys.slice(at, at + Math.max(1, Math.floor(stepBytes(BATCH_ROWS * rowBytes) / rowBytes)));
+        at += some.length;
         yield { rows: await Promise.all(some.map(async (key) => ({ key, row: await rows.read({ bucket, key }) }))) };
       }
       if (barrier !== passed) yield { rows: [], passed: barrier };

@@ -14,6 +14,7 @@ import { type Entry, pagesOver, type Scan, type ScanPage } from "../router/merge
 import type { Router } from "../router/router.ts";
 import type { ShardOp } from "../router/shard-op.ts";
 import { asIs, jsonCodec } from "../router/wire.ts";
+import { PAGE_COPIES, type Page } from "../stream-memory.ts";
 import { asStored, forReaders, type ValueForm } from "../values/file-values.ts";
 import { expiryOf, recordLine, viewsOfPhases } from "../values/record-line.ts";
 import { countRecords } from "./bucket-counts.ts";
@@ -39,8 +40,9 @@ export interface ExportRequest {
 }
 
 export interface Export {
-  /** Complete lines. Each page is read on demand. */
-  readonly pages: AsyncGenerator<Uint8Array, undefined>;
+  /** Complete lines. Each page is read on demand, and counts until the next one is requested or the generator is closed. A page is a
+   *  list that is emptied then, because a suspended generator keeps the last value that it has passed on. */
+  readonly pages: AsyncGenerator<readonly Uint8Array[], undefined>;
   /** The homes whose buckets this node must not export. */
   readonly leftOut: readonly string[];
 }
@@ -60,8 +62,15 @@ export async function exportRecords(router: Router, context: Context, request: E
     buckets: buckets.slice(0, 100),
     ...prefixToNote(router, buckets, prefix),
   });
-  async function* pages(): AsyncGenerator<Uint8Array, undefined> {
-    for (const bucket of buckets) yield* pagesOf(router, context, { bucket, prefix });
+  async function* pages(): Export["pages"] {
+    const { streamMemory } = router.everywhere;
+    const held = { page: streamMemory.page(), surplus: streamMemory.page() };
+    try {
+      for (const bucket of buckets) yield* pagesOf(router, context, { bucket, prefix }, held);
+    } finally {
+      held.page.close();
+      held.surplus.close();
+    }
   }
   return { pages: pages(), leftOut };
 }
@@ -89,7 +98,14 @@ async function bucketsToExport(
   return { buckets: [bucket], leftOut: [] };
 }
 
-async function* pagesOf(router: Router, context: Context, { bucket, prefix }: KeyPrefix): AsyncGenerator<Uint8Array> {
+/** @param held counts the page that is sent, and what the shards have returned beyond it */
+async function* pagesOf(
+  router: Router,
+  context: Context,
+  { bucket, prefix }: KeyPrefix,
+  held: { readonly page: Page; readonly surplus: Page },
+): AsyncGenerator<readonly Uint8Array[]> {
+  const { streamMemory } = router.everywhere;
   let after: string | null | undefined;
   // If the bucket moves, the export continues after the same key in the new shards.
   while (after !== null) {
@@ -104,12 +120,24 @@ async function* pagesOf(router: Router, context: Context, { bucket, prefix }: Ke
     const shards = shardsOfPrefix(router, bucket, prefix);
     const scan: ReturnType<typeof pagesOver> = pagesOver(shards.map(scanOf), after);
     const parts = Math.min(FULL_PARTS, shards.length);
+    // A function of its own, so that no page stays alive while the export waits.
+    const nextPage = async (): Promise<{ readonly text: Uint8Array[]; readonly next: string | null }> => {
+      const waiting = held.page.turn("export", PAGE_COPIES * streamMemory.pageBytes(parts * PAGE_BYTES));
+      if (waiting) await waiting;
+      const size = { limit: parts * PAGE_ROWS, maxBytes: streamMemory.pageBytes(parts * PAGE_BYTES) };
+      const { entries, next } = await scan.page(size, streamMemory.stepBytes());
+      const text = entries.length > 0 ? [utf8(entries.map(([, line]) => `${line}\n`).join(""))] : [];
+      held.surplus.holdBytes(scan.bytes);
+      held.page.hold(text, "export");
+      return { text, next };
+    };
     while (after !== null) {
-      const page: ScanPage = await scan.page({ limit: parts * PAGE_ROWS, maxBytes: parts * PAGE_BYTES });
+      const { text, next } = await nextPage();
       // After a move the page may be missing keys, because the old home deletes its replica.
       if (state && hasMoved(router, state)) break;
-      if (page.entries.length > 0) yield utf8(page.entries.map(([, line]) => `${line}\n`).join(""));
-      after = page.next;
+      if (text.length > 0) yield text;
+      text.length = 0;
+      after = next;
     }
   }
 }
@@ -124,7 +152,9 @@ export const EXPORT_PAGE: ShardOp<z.infer<typeof rangeSchema>, ScanPage> = {
     caller.mustAnyRecord("read", range.bucket);
     const readable = scanning(local.replica, caller.keyRanges("read", range.bucket));
     await mustBeReadable(local, true);
-    const { rows, next } = await readable.scan(after === undefined ? range : { ...range, after });
+    const { rows, next } = await local.pageReads.run(range.maxBytes, (maxBytes) =>
+      readable.scan({ ...range, maxBytes, ...(after !== undefined && { after }) }),
+    );
     mustLiveHere(local, range.bucket);
     const entries: Entry[] = [];
     const form = caller.may("read", range.bucket) ? asStored : forReaders;

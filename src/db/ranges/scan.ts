@@ -13,7 +13,7 @@ import { type Freshness, joinLate, meetBound, stalenessText } from "../consisten
 import type { Context } from "../context.ts";
 import { loadPage, viewPage } from "../documents/page-loader.ts";
 import { noteMissing, type Refusal, seenFrom, seenText, shardsMissing, shardsOfPrefix } from "../router/fan-out.ts";
-import { type Entry, pagesOver, type Scan, type ScanPage } from "../router/merged-scan.ts";
+import { bytesOf, type Entry, pagesOver, type Scan, type ScanPage } from "../router/merged-scan.ts";
 import type { Router } from "../router/router.ts";
 import type { ShardOp } from "../router/shard-op.ts";
 import { asIs, jsonCodec } from "../router/wire.ts";
@@ -110,19 +110,26 @@ async function gather(
   context: Context,
   { bucket, prefix, delimiter, withValues, limit, isPartial }: ScanRequest,
   from: string | undefined,
-): Promise<ScanPage & { readonly parts: readonly ShardPage[]; readonly missing: string[] }> {
+): Promise<ScanPage & { readonly parts: readonly Omit<ShardPage, "entries">[]; readonly missing: string[] }> {
   const shards = shardsOfPrefix(router, bucket, prefix);
   const missing = new Map<string, Refusal>();
-  const parts: ShardPage[] = [];
+  const parts: Omit<ShardPage, "entries">[] = [];
+  const { pageReads } = router.everywhere;
+  const gathered = shards.length > 1 ? pageReads.gathering() : null;
   const scanOf =
     (shard: Shard): Scan =>
     async (after, size) => {
       const pending = router.one(shard, KEY_PAGE, context, { bucket, prefix, delimiter, withValues, after, ...size });
       const part = await (isEverywhere(shards) ? pending : pending.catch(noteMissing(missing, shard)));
-      if (part) parts.push(part);
-      return part ?? { entries: [], next: null };
+      if (!part) return { entries: [], next: null };
+      const { entries, ...rest } = part;
+      parts.push(rest);
+      gathered?.add(bytesOf(entries));
+      return part;
     };
-  const { entries, next } = await pagesOver(shards.map(scanOf), from).page({ limit, maxBytes: PAGE_BYTES });
+  const size = { limit, maxBytes: pageReads.pageBytes(PAGE_BYTES) };
+  const merging = pagesOver(shards.map(scanOf), from).page(size, gathered?.bytesMax);
+  const { entries, next } = await (gathered ? merging.finally(gathered.release) : merging);
   if (missing.size > 0 && !isPartial)
     throw shardsMissing(missing, ", or add ?partial to get the keys of the other shards");
   return { entries, next, parts, missing: [...missing.keys()].sort() };
@@ -176,10 +183,11 @@ export const KEY_PAGE: ShardOp<z.infer<typeof pageRequestSchema>, ShardPage> = {
     await mustBeReadable(local);
     const late = await meetBound(local, context, bucket);
     await meetSession(local, context, { bucket });
-    const from = after === undefined ? range : { ...range, after };
     const readable = scanning(local.replica, context.caller.keyRanges("read", bucket));
-    const scanned: Page & Partial<FolderPage> =
-      delimiter === "" ? await readable.scan(from) : await scanFolder(readable, from, delimiter);
+    const scanned = await local.pageReads.run<Page & Partial<FolderPage>>(range.maxBytes, (maxBytes) => {
+      const from = after === undefined ? { ...range, maxBytes } : { ...range, maxBytes, after };
+      return delimiter === "" ? readable.scan(from) : scanFolder(readable, from, delimiter);
+    });
     mustLiveHere(local, bucket);
     const { rows, next } = withValues ? await loadPage(local, scanned) : viewPage(local, scanned);
     const entries = [

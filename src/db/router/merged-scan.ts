@@ -33,6 +33,8 @@ interface Source {
 export class MergedScan {
   readonly #sources: readonly Source[];
   #entries: Entry[] = [];
+  /** About how much the entries take. */
+  bytes = 0;
   /** The position of the last entry returned in a page. */
   #after: string | undefined;
 
@@ -41,7 +43,9 @@ export class MergedScan {
     this.#after = after;
   }
 
-  async page(size: Size): Promise<ScanPage> {
+  /** @param keptBytes each scan returns at least one record, so many scans can return much more than a page. Entries beyond this size
+   *  are dropped, and read again later */
+  async page(size: Size, keptBytes: number = Number.POSITIVE_INFINITY): Promise<ScanPage> {
     for (let round = 0; round < ROUNDS_MAX; round++) {
       const end = this.#endOf(size);
       const behind = this.#sources.filter(({ next }) => next !== null && (end === undefined || !covers(next, end)));
@@ -52,16 +56,34 @@ export class MergedScan {
         limit: Math.min(limit, shareOf(limit, behind.length) * 2 ** round),
         maxBytes: Math.ceil(size.maxBytes * Math.min(1, 2 ** (round + 1) / this.#sources.length)),
       };
-      await Promise.all(behind.map((source) => this.#read(source, share)));
+      await Promise.all(behind.map((source) => this.#read(source, share, Math.max(keptBytes, size.maxBytes))));
       this.#sort();
     }
     return this.#take(size);
   }
 
-  async #read(source: Source, size: Size): Promise<void> {
-    const { entries, next } = await source.scan(source.next ?? undefined, size);
+  async #read(source: Source, size: Size, keptBytes: number): Promise<void> {
+    const from = source.next;
+    const { entries, next } = await source.scan(from ?? undefined, size);
+    // The scan was set back meanwhile, so these entries would leave a gap.
+    if (source.next !== from) return;
     this.#entries.push(...entries);
+    this.bytes += bytesOf(entries);
     source.next = next;
+    if (this.bytes > keptBytes) this.#dropBeyond(keptBytes);
+  }
+
+  /** Keeps the first entries, and sets back the scans that have passed them. */
+  #dropBeyond(maxBytes: number): void {
+    this.#sort();
+    const end = this.#endOf({ limit: Number.POSITIVE_INFINITY, maxBytes });
+    const last = this.#entries.findIndex(([name]) => name === end);
+    const [name, text] = this.#entries[last] ?? [];
+    if (name === undefined || last + 1 === this.#entries.length) return;
+    const place = text === null ? name + MAX_CHARACTER : name;
+    this.#entries.length = last + 1;
+    this.bytes = bytesOf(this.#entries);
+    for (const source of this.#sources) if (covers(source.next, place)) source.next = place;
   }
 
   #sort(): void {
@@ -98,6 +120,7 @@ export class MergedScan {
     const [end, reached, certain] = [this.#endOf(size), this.#reached(), this.#certain()];
     const entries = end === undefined ? certain : certain.filter(([name]) => covers(end, name));
     this.#entries = this.#entries.slice(entries.length);
+    this.bytes = bytesOf(this.#entries);
     if (reached === null && this.#entries.length === 0) return { entries, next: null };
     const [name, text] = entries.at(-1) ?? [];
     if (name !== undefined) this.#after = text === null ? name + MAX_CHARACTER : name;
@@ -109,17 +132,22 @@ export class MergedScan {
 }
 
 /** The pages of these scans together. A single scan has nothing to merge, so its pages stay as they are. */
-export function pagesOver(scans: readonly Scan[], from: string | undefined): Pick<MergedScan, "page"> {
+export function pagesOver(scans: readonly Scan[], from: string | undefined): Pick<MergedScan, "page" | "bytes"> {
   const [only] = scans;
   if (!only || scans.length > 1) return new MergedScan(scans, from);
   let after = from;
   return {
+    bytes: 0,
     async page(size) {
       const page = await only(after, size);
       after = page.next ?? after;
       return page;
     },
   };
+}
+
+export function bytesOf(entries: readonly Entry[]): number {
+  return entries.reduce((sum, [name, text]) => sum + (text ?? name).length, 0);
 }
 
 /** True if a scan that has reached `place` has passed this name. */

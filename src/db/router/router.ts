@@ -141,6 +141,7 @@ export class Router {
             ? { here }
             : await this.placement.shardRpc.call(shard, { ...(await delivery.pack()), kind: KIND, node, except });
         const holder = "node" in reached ? reached.node : self;
+        if (!reached.here && !reached.first.isLast) this.#countUnread(reached.channel);
         const response = respond(delivery, reached);
         const slug = await response.then((output) => delivery.refusalIn(output), slugOf);
         if (node !== undefined || !isReplicaRefusal(slug)) return await response;
@@ -152,6 +153,12 @@ export class Router {
       if (firstRefusal && slugOf(error) === "no-holder") return firstRefusal;
       throw asUnknownOutcome(error);
     }
+  }
+
+  /** A holder sends a streamed response up to the channel's window, whether or not the client reads. */
+  #countUnread(channel: Channel): void {
+    const page = this.everywhere.streamMemory.page();
+    channel.onUnread = (bytes) => page.holdBytes(bytes);
   }
 
   /** This node's replica of a home's shard, if requests should go to it. */

@@ -1,4 +1,4 @@
-import { decodeEntry, VersionVector } from "../../../crdt/index.ts";
+import { type Dot, decodeEntry, VersionVector } from "../../../crdt/index.ts";
 import type { Env } from "../../runtime/env/env.ts";
 import type { RowKey, Store } from "../../storage/store.ts";
 import { type ExpiredKeys, LATE_MS } from "../expiry/expired-keys.ts";
@@ -31,6 +31,28 @@ export interface FeedPosition extends ExpiryWindow {
 const WAITING_MAX = 10_000;
 const LOG_RECORDS = 512;
 const LOG_BYTES = 2 ** 20;
+
+/** What a key takes in a reader's list, besides its characters. */
+const KEY_BYTES = 128;
+
+export function listedBytes({ key }: RowKey): number {
+  return KEY_BYTES + key.length;
+}
+
+export interface TakenKeys {
+  readonly keys: readonly RowKey[];
+  readonly seen: readonly PartitionSeen[];
+  /** Present if the keys are only a part. The reader has reached `seen` after the last part. Parts may repeat a key. */
+  readonly more?: () => Promise<TakenKeys>;
+}
+
+/** Divides the keys that are read from the store into parts. */
+export interface KeyParts {
+  /** Called before the reads of each part. */
+  begin(): Promise<void> | null;
+  /** Called before each read. */
+  isFull(keyBytes: number, reads: number): boolean;
+}
 
 /** All readers are notified of a commit in one turn, so they share the objects that are made for its keys. */
 const noted = new WeakMap<RowKey, { readonly id: string; readonly bare: RowKey }>();
@@ -131,6 +153,11 @@ export class ChangedKeys {
     return this.#waiting === null || this.#waiting.size > 0;
   }
 
+  /** The number of keys that are kept for the next `take`. */
+  get waitingCount(): number {
+    return this.#waiting?.size ?? 0;
+  }
+
   /** True if the reader has seen entries that this node is missing. */
   get isAhead(): boolean {
     return this.#ahead.left.length > 0;
@@ -174,7 +201,7 @@ export class ChangedKeys {
   /** Returns which records changed since the last call, and what a reader has seen who knows these records as they are
    *  now. Returns no records if the log was truncated while it was read, or replaced by snapshots: then `reachesBack`
    *  is false. */
-  async take(): Promise<{ readonly keys: readonly RowKey[]; readonly seen: readonly PartitionSeen[] }> {
+  take(parts?: KeyParts): Promise<TakenKeys> {
     const waiting = this.#waiting;
     const now = this.#options.partitions.map(({ state }) => state.vector.copy());
     const areExpiriesKnown = waiting !== null && !this.wasClockSet();
@@ -183,43 +210,71 @@ export class ChangedKeys {
     // reader isn't notified of that commit either, so these keys must be listed in the same turn as `now`.
     const unpurged = areExpiriesKnown ? [] : this.#options.events.awaitingPurge(due.endsMs - LATE_MS);
     this.#waiting = new Map();
-    const changed = waiting ?? (await this.#fromLog(now));
-    if (waiting === null && !this.#isInLog()) {
-      this.#waiting = null;
-      return { keys: [], seen: this.seen };
-    }
     // A clock that was ahead, here or at the reader's previous node, may have reported live records as expired.
-    if (!areExpiriesKnown) await this.#addExpired(changed, due);
-    this.#addWanted(changed, unpurged);
-    // Advance only to this node's vectors, not to what the reader saw elsewhere. These records are reported without
-    // those writes, so they must be reported again by a node that has them.
+    const stored = areExpiriesKnown ? null : this.#storedKeys(waiting ? [] : now, due);
+    const takePart = async (changed: Map<string, RowKey>): Promise<TakenKeys> => {
+      const isLast = stored === null || (await this.#collect(changed, stored, parts));
+      if (waiting === null && !this.#isInLog()) {
+        this.#waiting = null;
+        return { keys: [], seen: this.seen };
+      }
+      if (!isLast) return { keys: [...changed.values()], seen: this.seen, more: () => takePart(new Map()) };
+      this.#addWanted(changed, unpurged);
+      this.#advance(now);
+      return { keys: [...changed.values()], seen: this.seen };
+    };
+    return takePart(waiting ?? new Map());
+  }
+
+  /** Advances only to this node's vectors, not to what the reader saw elsewhere. The records are reported without those
+   *  writes, so they must be reported again by a node that has them. */
+  #advance(now: readonly VersionVector[]): void {
     this.#reported = now;
-    return { keys: [...changed.values()], seen: this.seen };
   }
 
-  async #addExpired(changed: Map<string, RowKey>, { endsMs, latestMs }: ExpiryWindow): Promise<void> {
-    for await (const keys of this.#options.ends.between(endsMs, latestMs)) this.#addWanted(changed, keys);
+  /** Returns false if the part is full before the keys end. */
+  async #collect(
+    changed: Map<string, RowKey>,
+    stored: AsyncIterator<RowKey[], void>,
+    parts?: KeyParts,
+  ): Promise<boolean> {
+    await parts?.begin();
+    for (let [keyBytes, reads] = [0, 0]; !parts?.isFull(keyBytes, reads); reads++) {
+      const { done, value } = await stored.next();
+      if (done) return true;
+      keyBytes += this.#addWanted(changed, value.splice(0));
+    }
+    return false;
   }
 
-  #addWanted(changed: Map<string, RowKey>, keys: readonly RowKey[]): void {
-    for (const key of keys) if (this.#wants(key)) changed.set(rowId(key), key);
+  /** Returns the bytes of the keys that are new. */
+  #addWanted(changed: Map<string, RowKey>, keys: readonly RowKey[]): number {
+    let bytes = 0;
+    for (const key of keys) {
+      const { size } = changed;
+      if (this.#wants(key)) changed.set(rowId(key), key);
+      if (changed.size > size) bytes += listedBytes(key);
+    }
+    return bytes;
   }
 
-  async #fromLog(now: readonly VersionVector[]): Promise<Map<string, RowKey>> {
-    const changed = new Map<string, RowKey>();
+  /** The keys in the log up to these vectors, then the keys that have expired. Each list comes from one read. */
+  async *#storedKeys(now: readonly VersionVector[], due: ExpiryWindow): AsyncGenerator<RowKey[], void> {
     for (const [partition, vector] of now.entries())
       for (const { actor, from, to } of vector.missingFrom(this.#reported[partition] ?? new VersionVector()))
         for (let next = from + 1; next <= to;) {
-          const records = await this.#options.store.readLogOf(partition, actor, next, LOG_RECORDS, LOG_BYTES);
-          const last = records.at(-1);
-          if (!last) break;
-          for (const { body } of records) {
-            const { bucket, key } = decodeEntry(body);
-            if (this.#wants({ bucket, key })) changed.set(rowId({ bucket, key }), { bucket, key });
-          }
-          next = last.last + 1;
+          const { keys, last } = await this.#keysInLog(partition, actor, next);
+          if (last === undefined) break;
+          yield keys;
+          next = last + 1;
         }
-    return changed;
+    for await (const keys of this.#options.ends.between(due.endsMs, due.latestMs)) yield [...keys];
+  }
+
+  async #keysInLog(...from: [number, Dot["actor"], number]): Promise<{ keys: RowKey[]; last: number | undefined }> {
+    const records = await this.#options.store.readLogOf(...from, LOG_RECORDS, LOG_BYTES);
+    const keys = records.map(({ body }) => decodeEntry(body)).map(({ bucket, key }) => ({ bucket, key }));
+    return { keys, last: records.at(-1)?.last };
   }
 }
 

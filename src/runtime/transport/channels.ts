@@ -58,6 +58,8 @@ export class Channel {
   readonly #changed = new Signal();
   /** Called once, when the channel has ended for whatever reason. */
   onEnd: () => void = () => {};
+  /** Called with the bytes that wait for the reader when they may have changed, and with 0 once the channel has ended. */
+  onUnread: ((bytes: number) => void) | null = null;
 
   constructor(write: (note: Omit<Note, "id">) => void, forget: () => void, isResponder: boolean) {
     this.#write = write;
@@ -131,6 +133,7 @@ export class Channel {
         if (isLast && !this.#isResponder) this.ended(new LinkError("the answer is complete"));
       }
     }
+    this.#reportUnread();
     this.#changed.notify();
   }
 
@@ -139,14 +142,20 @@ export class Channel {
     if (this.#end) return;
     this.#end = why;
     this.#forget();
+    this.#reportUnread();
     this.#changed.notify();
     this.onEnd();
+  }
+
+  #reportUnread(): void {
+    this.onUnread?.(this.#end ? 0 : this.#unreadBytes);
   }
 
   #markRead(message: Message): Message {
     const size = (message.bytes?.length ?? 0) + MESSAGE_BYTES;
     this.#unreadBytes -= size;
     this.#readBytes += size;
+    this.#reportUnread();
     if (this.#readBytes >= WINDOW_BYTES / 4 && !this.#end) {
       this.#write({ read: this.#readBytes });
       this.#readBytes = 0;

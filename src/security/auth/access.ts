@@ -5,7 +5,6 @@ import { ownText, toHex, utf8 } from "../../kernel/bytes.ts";
 import { isLoopbackHost } from "../../kernel/host-port.ts";
 import { LruMap } from "../../kernel/lru-map.ts";
 import { equalMacs } from "../../kernel/mac.ts";
-import { sizesOf } from "../../kernel/memory-sizes.ts";
 import { ProblemError } from "../../kernel/problem-error.ts";
 import { Unavailable } from "../../replica/api.ts";
 import { JOBS_PER_TURN, Pace } from "../../runtime/async/pace.ts";
@@ -20,7 +19,6 @@ import { ANONYMOUS, EVERYBODY, Principal } from "./principal.ts";
 import type { MeteredRequest } from "./rate-limiter.ts";
 import { releaseConnection } from "./rate-limiter.ts";
 import { lookupsOf, SetLookups } from "./set-lookups.ts";
-import { StreamBudget } from "./stream-budget.ts";
 
 /** The size of the LRU cache of token holders, which saves a search of the control state. */
 const KNOWN_MAX = 4_096;
@@ -87,7 +85,6 @@ export function textOfCertificate(name: string): string {
  *  A valid credential is accepted whatever else has come from its address, because all clients behind a proxy share one.
  *  No lock-out is needed against guessing: nodes generate each token's secret from 256 random bits. */
 export class Access {
-  readonly streamBudget: StreamBudget;
   readonly memberships: Memberships;
   readonly #clients: Config["clients"];
   readonly #deps: Deps;
@@ -120,7 +117,6 @@ export class Access {
     this.#persons = new Persons(deps, this.#meters, this.memberships);
     this.#pace = new Pace(deps.env, RECHECKS_BUDGET);
     this.#sending = new Pace(deps.env);
-    this.streamBudget = new StreamBudget(sizesOf(deps.env).streamsBytes);
   }
 
   /** True if every client must present a token now. Under `auto` this changes with the configuration, so keep no copy. A node that has

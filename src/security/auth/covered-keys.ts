@@ -98,7 +98,7 @@ function isPassed(range: RuleRange, after: string): boolean {
 }
 
 /** About how many bytes a record's values have. */
-export function sizeOfRead({ row }: Page["rows"][number]): number {
+export function sizeOfRead({ row }: Pick<Page["rows"][number], "row">): number {
   let bytes = 0;
   for (const { content } of row.cells.values())
     bytes +=

@@ -60,7 +60,7 @@ export class Persons {
   readonly #meters: Meters;
   readonly #memberships: Memberships;
   readonly #signed: LruMap<string, Signed>;
-  /** Long-lived calls keep their own rules, and are counted in the StreamBudget. */
+  /** Long-lived calls keep their own rules, and are counted in the node's account. */
   readonly #known: LruMap<string, Person>;
   readonly #ofPrincipal = new WeakMap<Principal, Person>();
   readonly #refused = new LruMap<string, unknown>(REFUSED_BYTES_MAX);

@@ -1,9 +1,17 @@
 import type { RuleRange } from "../../kernel/key-ranges.ts";
 import { ProblemError } from "../../kernel/problem-error.ts";
+import type { MemoryClaim } from "../../runtime/env/memory-account.ts";
 import type { Principal } from "./principal.ts";
 
-/** Measured: what a stream and its connection take besides token and rules. */
-const STREAM_BYTES = 32_000;
+// What the long-lived calls of users and of other callers with rules on keys count in the node's account. Counting the calls wouldn't be
+// enough: a caller may have one rule or 12,800.
+
+/** Measured: what a stream and its connection take besides its source, its token and its rules. */
+export const STREAM_BYTES = 19_000;
+/** The same for an editor's connection. */
+export const EDITOR_BYTES = 28_000;
+/** What the checks of a call's rights take besides token and rules. */
+export const GUARD_BYTES = 4_000;
 /** A token is kept as the request's header, and as the key of its holder. */
 const TOKEN_COPIES = 2;
 /** Measured: what a rule takes in a stream's scope and in the index of followers. */
@@ -12,59 +20,41 @@ const FOLLOWED_RULE_BYTES = 56;
 /** What a range takes besides its characters, if another node has sent it. */
 const SENT_RULE_BYTES = 80;
 
-/** One long-lived call's share of the budget. */
+interface StreamClaims {
+  /** Null if the bytes don't fit. */
+  tryClaim(bytes: number): MemoryClaim | null;
+}
+
+/** What one long-lived call counts for its caller. */
 export interface StreamReservation {
-  /** Accounts for the call's new rights. Returns false, and changes nothing, if they don't fit into the budget. */
+  /** Accounts for the call's new rights. Returns false, and changes nothing, if they don't fit. */
   change(caller: Principal): boolean;
   leave(): void;
 }
 
-/** Bounds the memory of the long-lived calls of users and of other callers with rules on keys. Counting the calls wouldn't be enough: a
- *  caller may have one rule or 12,800. */
-export class StreamBudget {
-  readonly bytesMax: number;
-  #bytes = 0;
+/** Throws 503 if another call of this caller doesn't fit. */
+export function mustFitCaller(claims: StreamClaims, caller: Principal, tokenChars: number, streamBytes: number): void {
+  reserveForCaller(claims, caller, tokenChars, streamBytes).leave();
+}
 
-  constructor(bytesMax: number) {
-    this.bytesMax = bytesMax;
-  }
-
-  fits(bytes: number): boolean {
-    return bytes === 0 || this.#bytes + bytes <= this.bytesMax;
-  }
-
-  /** Counts bytes until the returned function is called, once. */
-  add(bytes: number): () => void {
-    this.#bytes += bytes;
-    return () => {
-      this.#bytes -= bytes;
-    };
-  }
-
-  /** Throws 503 if another call of this caller doesn't fit into the budget. */
-  mustFit(caller: Principal, tokenChars: number): void {
-    if (!this.fits(bytesOf(caller, tokenChars)))
-      throw new ProblemError(
-        "too-many-streams",
-        `this node has no memory left for a stream of a caller with ${caller.ruleCount} rules on keys: use another node, or give this one more memory`,
-      );
-  }
-
-  /** Throws as `mustFit` does. */
-  take(caller: Principal, tokenChars: number): StreamReservation {
-    this.mustFit(caller, tokenChars);
-    let reservedBytes = 0;
-    const resize = (bytes: number): boolean => {
-      if (bytes > reservedBytes && !this.fits(bytes - reservedBytes)) return false;
-      this.#bytes += bytes - reservedBytes;
-      reservedBytes = bytes;
-      return true;
-    };
-    resize(bytesOf(caller, tokenChars));
-    // A call whose rights change still follows the ranges of its initial rights.
-    const first = reservedBytes;
-    return { change: (now) => resize(isCounted(now) ? first + now.bytes : first), leave: () => void resize(0) };
-  }
+/** Throws as `mustFitCaller` does.
+ *  @param streamBytes the stream's own cost, unless that is counted elsewhere */
+export function reserveForCaller(
+  claims: StreamClaims,
+  caller: Principal,
+  tokenChars: number,
+  streamBytes = 0,
+): StreamReservation {
+  const rights = caller.bytes + FOLLOWED_RULE_BYTES * caller.ruleCount;
+  // A call whose rights change still follows the ranges of its initial rights.
+  const first = isCounted(caller) ? streamBytes + GUARD_BYTES + TOKEN_COPIES * tokenChars + rights : 0;
+  const claim = claims.tryClaim(first);
+  if (!claim)
+    throw new ProblemError(
+      "too-many-streams",
+      `this node has no memory left for a stream of a caller with ${caller.ruleCount} rules on keys: use another node, or give this one more memory`,
+    );
+  return { change: (now) => claim.tryResize(isCounted(now) ? first + now.bytes : first), leave: () => claim.release() };
 }
 
 /** What a reader's rules take at the holder of one shard.
@@ -82,9 +72,4 @@ export function charsOf(credential: unknown): number {
 
 function isCounted({ isPerson, hasKeyRules }: Principal): boolean {
   return isPerson || hasKeyRules;
-}
-
-function bytesOf(caller: Principal, tokenChars: number): number {
-  if (!isCounted(caller)) return 0;
-  return STREAM_BYTES + TOKEN_COPIES * tokenChars + caller.bytes + FOLLOWED_RULE_BYTES * caller.ruleCount;
 }

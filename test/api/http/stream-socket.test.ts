@@ -22,6 +22,8 @@ interface Page {
   heard(id: number): Heard;
   readonly closed: (readonly [code: number, reason: string])[];
   leave(): void;
+  /** The bytes that wait in the socket. */
+  readonly queue: { bytes: number };
 }
 
 type Asked = Pick<Node, "app" | "call" | "advance">;
@@ -38,6 +40,7 @@ async function comeTo(node: Asked, headers: Record<string, string> = {}): Promis
   const closed: Page["closed"] = [];
   let handlers: Parameters<MessageSocket["open"]>[0] | undefined;
   const nothing: Heard = { status: 0, text: "", isEnded: false };
+  const queue = { bytes: 0 };
   judged({
     open: (given) => {
       handlers = given;
@@ -49,13 +52,16 @@ async function comeTo(node: Asked, headers: Record<string, string> = {}): Promis
       const piece = text.slice(text.indexOf("\n") + 1);
       heard.set(id, { status: status ?? before.status, text: before.text + piece, isEnded: end ?? before.isEnded });
     },
-    queuedBytes: 0,
+    get queuedBytes() {
+      return queue.bytes;
+    },
     close: (code, reason) => void closed.push([code, reason]),
   });
   return {
     say: (message) => handlers?.onMessage(utf8(typeof message === "string" ? message : JSON.stringify(message))),
     heard: (id) => heard.get(id) ?? nothing,
     closed,
+    queue,
     leave: () => handlers?.onClose(),
   };
 }
@@ -183,4 +189,21 @@ test("a foreign page gets no socket, also where nobody has listed any, and a qui
   expect(page.closed).toEqual([]);
   node.advance(10_000);
   expect(page.closed).toEqual([[1000, "nothing was asked"]]);
+});
+
+test("what waits in a socket is counted, and its streams wait until it is sent", async () => {
+  const node = makeNode();
+  const { account } = node.env;
+  const used = (): number => account.bytesMaxOf("streams") - account.freeBytes("streams");
+  const page = await comeTo(node);
+  page.queue.bytes = 2 ** 20;
+  page.say(changesOf(1, "bucket=b"));
+  await until(() => page.heard(1).status === 200);
+  await put(node, "b/k", "v");
+  expect([page.heard(1).text, used() > 2 ** 20]).toEqual(["", true]);
+  page.queue.bytes = 0;
+  node.advance(100);
+  await until(() => page.heard(1).text.includes('"key":"k"'));
+  page.leave();
+  await until(() => used() === 0);
 });

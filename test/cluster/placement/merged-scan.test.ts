@@ -66,6 +66,18 @@ describe("a scan over many shards", () => {
     expect([page.entries.length, page.next]).toEqual([10, "k0009"]);
   });
 
+  it("drops entries beyond its limit in bytes, and reads them again", async () => {
+    const scan = new MergedScan(shardsWith(keys, 16, byHash).scans, undefined);
+    const names: string[] = [];
+    for (let isLast = false; !isLast;) {
+      const { entries, next } = await scan.page({ limit: 100, maxBytes: 50 }, 100);
+      expect(scan.bytes).toBeLessThanOrEqual(100);
+      names.push(...entries.map(([name]) => name));
+      isLast = next === null;
+    }
+    expect(names).toEqual(keys);
+  });
+
   it("ends a page early among keys that show nothing, and loses no key behind them", async () => {
     const { scans, sent } = shardsWith([...keys.map((key) => `${key}!`), "z"], 2, byHash);
     const first = await new MergedScan(scans, undefined).page({ limit: 5, maxBytes: ROOMY });

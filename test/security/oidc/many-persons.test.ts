@@ -1,11 +1,13 @@
 import { expect, onTestFinished, test, vi } from "vitest";
+import { FEED_BYTES } from "../../../src/db/changes/feed.ts";
 import { NOTIFIED_AT_ONCE } from "../../../src/db/changes/followers.ts";
+import { SHARD_BYTES } from "../../../src/db/changes/shard-feeds.ts";
+import { StreamMemory } from "../../../src/db/stream-memory.ts";
 import { MAX_FEED_CHARS } from "../../../src/db/tokens/feeds.ts";
 import { MAX_SESSIONS } from "../../../src/db/tokens/sessions.ts";
 import { MAX_TOKEN_CHARS } from "../../../src/db/tokens/signer.ts";
 import { LruMap } from "../../../src/kernel/lru-map.ts";
 import { ChangedKeys } from "../../../src/replica/read/changed-keys.ts";
-import { StreamBudget } from "../../../src/security/auth/stream-budget.ts";
 import { JWT_CHARS_MAX } from "../../../src/security/oidc/jwt.ts";
 import { type Json, until } from "../../api/http/harness.ts";
 import { grantsOf, readUntil, Shop } from "../../db/rules/shop.ts";
@@ -129,9 +131,11 @@ test("an editor who has lost the right to write is cut off at the next message",
 });
 
 test("a node refuses a stream for whose rules it has no room, and ends those whose rules outgrow it", async () => {
-  const { shop, issuer, access, open, follow } = await crowd();
-  Object.assign(access, { streamBudget: new StreamBudget(266_666) });
+  const { shop, issuer, open, follow } = await crowd();
+  const { account } = shop.node.env;
+  account.claim("documents").resize(account.freeBytes("streams") - 280_000);
   const [first, ...others] = await follow(4);
+  const reading = others.map((reader) => readUntil(reader, /the end/));
   const many = issuer.token("eve", { groups: groupsOf(100) });
   expect(await (await open(many)).json()).toMatchObject({ status: 503, type: "too-many-streams" });
   await first?.cancel();
@@ -139,20 +143,22 @@ test("a node refuses a stream for whose rules it has no room, and ends those who
   const elsewhere = groupsOf(13).map((name) => `read:news/${name}/{groups}/`);
   await shop.setRole("customer", `${TEAMS} ${elsewhere.join(" ")}`);
   shop.node.advance(5_000);
-  expect(await Promise.race(others.map((reader) => readUntil(reader, /the end/)))).toBe("");
+  expect(await Promise.race(reading)).toBe("");
 });
 
 test("the rules of a reader of a home count for each shard, until the reader leaves", async () => {
   const shop = new Shop(2);
   const ada = await shop.person(TEAMS, { groups: groupsOf(100) });
-  const taken = vi.spyOn(StreamBudget.prototype, "add");
-  onTestFinished(() => taken.mockRestore());
+  const { account } = shop.node.env;
   const open = (): Promise<Response> => shop.ask(ada, { method: "GET", path: "/v1/changes?bucket=shop" });
+  const taken = vi.spyOn(StreamMemory.prototype, "tryClaim");
+  onTestFinished(() => taken.mockRestore());
   await (await open()).body?.cancel();
-  expect(taken.mock.calls.map(([bytes]) => bytes > 201 * 50)).toEqual([true, true]);
-  const room = taken.mock.contexts[0] as StreamBudget;
-  await until(() => room.fits(room.bytesMax));
-  room.add(room.bytesMax);
+  const atHolders = taken.mock.calls.slice(1, 3).map(([bytes]) => bytes - FEED_BYTES - SHARD_BYTES);
+  expect(atHolders.map((bytes) => bytes > 201 * 50)).toEqual([true, true]);
+  await until(() => account.freeBytes("streams") === account.bytesMaxOf("streams"));
+  // The forwarding node has room for its part, and the holders have none.
+  account.claim("documents").resize(account.freeBytes("streams") - 3 * SHARD_BYTES);
   let status = 0;
   void open().then((answer) => (status = answer.status));
   await until(() => {

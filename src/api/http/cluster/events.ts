@@ -18,7 +18,7 @@ export function makeEventStreams(api: Api): (call: HttpRequest) => Response {
         "too-many-streams",
         `this node serves at most ${MAX_STREAMS} event streams: close one, or ask another node`,
       );
-    const stream = new EventQueue(api.env.timers, (push) => {
+    const stream = new EventQueue(api.env, (push) => {
       streams += 1;
       const stops = subscribe(api, call, push);
       const end = (): void => {

@@ -73,7 +73,7 @@ export function summarizeConflicts(api: Api, call: HttpRequest): Promise<Respons
 
 export function watchConflicts(api: Api, call: HttpRequest): Response {
   const subscribe = api.db.conflicts.watch(lastingContextOf(call), queryFrom(queryOf(call, ["bucket", "prefix"])));
-  const queue = new EventQueue(api.env.timers, (push) => [subscribe(({ name, data }) => push(name, data))]);
+  const queue = new EventQueue(api.env, (push) => [subscribe(({ name, data }) => push(name, data))]);
   return eventStream(api, call, queue.body);
 }
 

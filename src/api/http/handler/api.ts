@@ -1,6 +1,7 @@
 import {
   type Database,
   type LocalShard,
+  NoMemory,
   type RecordSummary,
   type RecordView,
   type SessionState,
@@ -9,6 +10,7 @@ import {
   toJson,
   type View,
 } from "../../../db/api.ts";
+import { hasRoomForBody } from "../../../runtime/env/responses.ts";
 import type { Access } from "../../../security/auth/access.ts";
 import type { EditorsOf } from "../../editors/editors.ts";
 import type { Credentials } from "../../listener/credentials.ts";
@@ -62,7 +64,14 @@ export function jsonResponse(
   more: { status?: number; headers?: HeaderMap } = {},
 ): Response {
   const headers: HeaderMap = { ...baseHeaders(api, call), "content-type": "application/json", ...more.headers };
-  return new Response(toJson(view), { status: more.status ?? 200, headers });
+  const body = toJson(view);
+  mustFitBody(api, call, body);
+  return new Response(body, { status: more.status ?? 200, headers });
+}
+
+/** Throws 503 if a read's large response has no room in which to wait for its client. A write has happened, so it gets its response. */
+export function mustFitBody({ env }: Api, { method }: HttpRequest, { length }: string | Uint8Array): void {
+  if (method === "GET" && !hasRoomForBody(env.account, length)) throw new NoMemory();
 }
 
 // ---- sessions

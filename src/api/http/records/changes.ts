@@ -1,6 +1,13 @@
-import { EVENTS, idsHeaders, LINES, type Texts, type WatchRequest } from "../../../db/api.ts";
+import {
+  EVENTS,
+  idsHeaders,
+  joinText,
+  LINES,
+  SHARED_BYTES_MIN,
+  type Texts,
+  type WatchRequest,
+} from "../../../db/api.ts";
 import { InputError } from "../../../kernel/assert.ts";
-import { utf8 } from "../../../kernel/bytes.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";
 import { type Api, baseHeaders } from "../handler/api.ts";
 import { eventStream } from "../handler/sse.ts";
@@ -26,6 +33,16 @@ export async function watchChanges(api: Api, call: HttpRequest): Promise<Respons
   return changesResponse(api, call, request, await api.db.changes.watch(contextOf(call), request));
 }
 
+/** Removes the next buffer, or several small ones, which are joined to save writes. A large buffer is never copied. */
+function takePiece(text: Uint8Array[]): Uint8Array {
+  let bytes = 0;
+  const end = text.findIndex(({ length }) => {
+    bytes += length;
+    return bytes >= SHARED_BYTES_MIN;
+  });
+  return joinText(text.splice(0, end < 0 ? text.length : Math.max(1, end)));
+}
+
 function changesResponse(api: Api, call: HttpRequest, request: WatchRequest, texts: Texts): Response {
   const { form, device } = request;
   const isDevice = device !== undefined;
@@ -34,18 +51,21 @@ function changesResponse(api: Api, call: HttpRequest, request: WatchRequest, tex
   const gzip = mayCompress ? api.env.packing?.gzip() : undefined;
   // Nobody reads the body of a HEAD response, so nothing else would end the feed.
   if (call.method === "HEAD") texts.end();
+  let unsent: Uint8Array[] = [];
   const body = new ReadableStream<Uint8Array>(
     {
       async pull(controller) {
-        for (;;) {
+        while (unsent.length === 0) {
           const text = await texts.next().catch((error: unknown) => {
             texts.end();
             throw error;
           });
           if (text === null && gzip) controller.enqueue(gzip.end());
           if (text === null) return controller.close();
-          if (text !== "") return controller.enqueue(gzip ? gzip.add(utf8(text)) : utf8(text));
+          unsent = text;
         }
+        const piece = takePiece(unsent);
+        controller.enqueue(gzip ? gzip.add(piece) : piece);
       },
       cancel: () => texts.end(),
     },

@@ -1,4 +1,4 @@
-import { type Context, checkBucket } from "../../../db/api.ts";
+import { type Context, checkBucket, joinText } from "../../../db/api.ts";
 import { checkType } from "../../listener/body.ts";
 import { checkParameters, flagOf, type HttpRequest, integerOf, parseQuery } from "../../listener/request.ts";
 import { type Api, baseHeaders, type HeaderMap, jsonResponse } from "../handler/api.ts";
@@ -50,7 +50,7 @@ export async function exportRecords(api: Api, call: HttpRequest): Promise<Respon
 export function linesResponse(
   api: Api,
   call: HttpRequest,
-  pages: AsyncGenerator<Uint8Array, undefined>,
+  pages: AsyncGenerator<Uint8Array | readonly Uint8Array[], undefined>,
   more: HeaderMap = {},
 ): Response {
   const body = new ReadableStream<Uint8Array>(
@@ -58,7 +58,7 @@ export function linesResponse(
       async pull(controller) {
         const { done, value } = await pages.next();
         if (done) controller.close();
-        else controller.enqueue(value);
+        else controller.enqueue(value instanceof Uint8Array ? value : joinText(value));
       },
       async cancel() {
         await pages.return(undefined);

@@ -6,7 +6,13 @@ import type { MessageSocket, SocketHandler } from "../../../runtime/env/env.ts";
 import type { Access, Credential, RecheckResult } from "../../../security/auth/access.ts";
 import type { Principal } from "../../../security/auth/principal.ts";
 import type { Meter } from "../../../security/auth/rate-limiter.ts";
-import { charsOf, type StreamReservation } from "../../../security/auth/stream-budget.ts";
+import {
+  charsOf,
+  EDITOR_BYTES,
+  mustFitCaller,
+  reserveForCaller,
+  type StreamReservation,
+} from "../../../security/auth/stream-budget.ts";
 import type { RowKey } from "../../../storage/store.ts";
 import { afterChecks } from "../../editors/auth-queue.ts";
 import { automergeKeyOf, type Editors, hocuspocusKeyOf } from "../../editors/editors.ts";
@@ -80,7 +86,7 @@ export function makeSockets(api: Api, guard: HostGuard, streams: ReturnType<type
       await access.check(token);
       if (call.path.startsWith(`${Y_WEBSOCKET}/`)) {
         const { key } = keyOf(call, Y_WEBSOCKET, config.limits.keyBytes);
-        const rights = new EditorRights(access, key.bucket, call);
+        const rights = new EditorRights(api, key.bucket, call);
         const caller = rights.of(access.admit(call, token), token, key.key);
         const editors = editorsOf(call, key.bucket);
         return (socket) => editors.yWebsocket(key, caller, rights.over(socket));
@@ -88,7 +94,7 @@ export function makeSockets(api: Api, guard: HostGuard, streams: ReturnType<type
       if (call.path.startsWith(`${HOCUSPOCUS}/`)) {
         const { bucket } = targetOf(call, HOCUSPOCUS);
         const bucketName = checkBucket(bucket ?? "");
-        const rights = new EditorRights(access, bucketName, call);
+        const rights = new EditorRights(api, bucketName, call);
         const options = {
           keyOf: hocuspocusKeyOf(config, bucketName),
           // These clients send a token for each document, and any text if no token is needed.
@@ -110,7 +116,7 @@ export function makeSockets(api: Api, guard: HostGuard, streams: ReturnType<type
       }
       const { bucket } = targetOf(call, AUTOMERGE);
       const bucketName = checkBucket(bucket ?? "");
-      const rights = new EditorRights(access, bucketName, call);
+      const rights = new EditorRights(api, bucketName, call);
       const principal = access.admit(call, token);
       const keyOfId = automergeKeyOf(config, bucketName);
       const options = {
@@ -149,6 +155,7 @@ const TOKENS_MAX = 256;
  *  direction: the connection is closed, and the client must connect again. */
 class EditorRights {
   readonly #access: Access;
+  readonly #memory: Api["streamMemory"];
   readonly #bucket: string;
   readonly #requestId: string;
   /** The meter of the first caller: the connection counts as one of its streams. */
@@ -161,8 +168,9 @@ class EditorRights {
   /** The credentials presented so far, with the principal of each. Each has a reservation (`seat`) while the socket is open. */
   readonly #credentials = new Map<Credential, { holder: Principal; seat: StreamReservation | null }>();
 
-  constructor(access: Access, bucket: string, { id }: Pick<HttpRequest, "id">) {
+  constructor({ access, streamMemory }: Api, bucket: string, { id }: Pick<HttpRequest, "id">) {
     this.#access = access;
+    this.#memory = streamMemory;
     this.#bucket = bucket;
     this.#requestId = id;
   }
@@ -185,9 +193,8 @@ class EditorRights {
     ) {
       if (this.#credentials.size >= TOKENS_MAX)
         throw new InputError("too-many", `one connection shows at most ${TOKENS_MAX} tokens`);
-      const { streamBudget } = this.#access;
-      streamBudget.mustFit(principal, charsOf(credential));
-      const seat = this.#isOpen ? streamBudget.take(principal, charsOf(credential)) : null;
+      mustFitCaller(this.#memory, principal, charsOf(credential), EDITOR_BYTES);
+      const seat = this.#isOpen ? this.#reserve(principal, credential) : null;
       this.#credentials.set(credential, { holder: principal, seat });
     }
     this.#isAuthenticated = true;
@@ -234,8 +241,7 @@ class EditorRights {
         this.#isOpen = true;
         try {
           this.#count();
-          for (const [credential, entry] of this.#credentials)
-            entry.seat ??= this.#access.streamBudget.take(entry.holder, charsOf(credential));
+          for (const [credential, entry] of this.#credentials) entry.seat ??= this.#reserve(entry.holder, credential);
         } catch (error) {
           if (!(error instanceof ProblemError)) throw error;
           socket.close(CLOSE.tryAgainLater, "too many streams are open: close one");
@@ -250,6 +256,11 @@ class EditorRights {
         socket.close(code, reason);
       },
     };
+  }
+
+  /** Throws 503. */
+  #reserve(principal: Principal, credential: Credential): StreamReservation {
+    return reserveForCaller(this.#memory, principal, charsOf(credential), EDITOR_BYTES);
   }
 
   /** Counts the connection as a stream. Throws 429. */

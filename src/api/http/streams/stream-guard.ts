@@ -2,7 +2,13 @@ import { areSame } from "../../../kernel/key-ranges.ts";
 import { ProblemError } from "../../../kernel/problem-error.ts";
 import type { RecheckResult } from "../../../security/auth/access.ts";
 import { grantsText, type Principal } from "../../../security/auth/principal.ts";
-import { charsOf, type StreamReservation } from "../../../security/auth/stream-budget.ts";
+import {
+  charsOf,
+  mustFitCaller,
+  reserveForCaller,
+  STREAM_BYTES,
+  type StreamReservation,
+} from "../../../security/auth/stream-budget.ts";
 import type { HttpRequest } from "../../listener/request.ts";
 import type { Api } from "../handler/api.ts";
 import type { Right, Route } from "../handler/route.ts";
@@ -26,10 +32,10 @@ export async function whileAllowed(
   const response = await pending;
   const reader = readerOf(response);
   if (!reader) return renewAfterRead(api, call) ? unlessRefused(response, () => demand(call, route, right)) : response;
-  const { access } = api;
+  const { access, streamMemory } = api;
   const tokenChars = charsOf(api.credentials.shownBy(call));
   try {
-    access.streamBudget.mustFit(principal, tokenChars);
+    mustFitCaller(streamMemory, principal, tokenChars, STREAM_BYTES);
   } catch (error) {
     await reader.cancel();
     throw error;
@@ -50,7 +56,7 @@ export async function whileAllowed(
     return { compared: isAborted || principal !== previous ? previous.ruleCount : 0, hasEnded: isAborted };
   };
   const begin = (): (() => void) => {
-    reservation = access.streamBudget.take(principal, tokenChars);
+    reservation = reserveForCaller(streamMemory, principal, tokenChars);
     const stop = access.watch(recheck, () => [principal]);
     return () => {
       stop();
@@ -103,8 +109,9 @@ export async function whileCounted({ meter }: Principal, pending: Response | Pro
 type Reader = Pick<ReadableStreamDefaultReader<Uint8Array>, "read" | "cancel">;
 
 /** Null if the response is not a stream. */
-function readerOf({ body, headers }: Response): Reader | null {
-  return body && STREAMS.test(headers.get("content-type") ?? "") ? body.getReader() : null;
+export function readerOf(response: Response): Reader | null {
+  // The real Env builds the stream of a buffered body only if it is asked for.
+  return STREAMS.test(response.headers.get("content-type") ?? "") ? (response.body?.getReader() ?? null) : null;
 }
 
 /** @param begin is called when the first piece is read, because a HEAD request, or a client that left at once, reads none and

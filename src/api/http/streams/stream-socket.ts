@@ -1,5 +1,5 @@
 import { z } from "@hono/zod-openapi";
-import { CLOSE, check, parseJson, sendBounded } from "../../../db/api.ts";
+import { CLOSE, check, type Page, parseJson, sendBounded } from "../../../db/api.ts";
 import { InputError } from "../../../kernel/assert.ts";
 import { EMPTY_BYTES, utf8 } from "../../../kernel/bytes.ts";
 import { ProblemError } from "../../../kernel/problem-error.ts";
@@ -26,6 +26,10 @@ export const STREAMS_MAX = 100;
 const UNREAD_BYTES_MAX = 2 ** 18;
 /** The longest piece of a stream. Other streams can send between two pieces. */
 const PIECE_BYTES = 2 ** 15;
+/** No stream sends while this much waits in the socket. The streams then keep their pages, as if each had a connection. */
+const QUEUED_BYTES_MAX = 2 ** 16;
+/** A socket doesn't report when its queue shrinks, so it is checked at this interval while it has one. */
+const QUEUE_CHECK_MS = 20;
 /** The longest message: the longest query, with each character escaped. */
 export const MESSAGE_BYTES_MAX: number = 2 ** 21;
 /** A socket without streams is closed after this time, like an idle connection. */
@@ -70,12 +74,20 @@ class StreamMultiplexer {
   readonly #handleRequest: RequestHandler;
   readonly #streams = new Map<number, MultiplexedStream>();
   #idle: Timer | null = null;
+  /** Counts what waits in the socket. */
+  readonly #queue: Page;
+  #queueCheck: Timer | null = null;
+  #queuedBytes = 0;
+  #isEnded = false;
+  /** Notified when a stream may be able to send. */
+  readonly #changed = new Signal();
 
   constructor(api: Api, call: HttpRequest, socket: MessageSocket, answer: RequestHandler) {
     this.#api = api;
     this.#call = call;
     this.#socket = socket;
     this.#handleRequest = answer;
+    this.#queue = api.streamMemory.page();
     this.#startIdleTimer();
   }
 
@@ -93,7 +105,10 @@ class StreamMultiplexer {
   }
 
   end(): void {
+    this.#isEnded = true;
     this.#idle?.cancel();
+    this.#queueCheck?.cancel();
+    this.#queue.close();
     for (const stream of this.#streams.values()) stream.end();
   }
 
@@ -113,7 +128,7 @@ class StreamMultiplexer {
   async #carry(message: Message & { readonly path: string }): Promise<void> {
     const { id } = message;
     const response = this.#dispatch(message);
-    const stream = new MultiplexedStream();
+    const stream = new MultiplexedStream(this.#changed, () => this.#socket.queuedBytes < QUEUED_BYTES_MAX);
     this.#streams.set(id, stream);
     this.#idle?.cancel();
     const { status, headers, body } = await response;
@@ -158,6 +173,19 @@ class StreamMultiplexer {
     message.set(line);
     message.set(piece, line.length);
     sendBounded(this.#socket, message);
+    this.#countQueue();
+  }
+
+  #countQueue(): void {
+    const { queuedBytes } = this.#socket;
+    if (queuedBytes !== this.#queuedBytes) this.#queue.holdBytes(queuedBytes);
+    this.#queuedBytes = queuedBytes;
+    if (queuedBytes === 0 || this.#isEnded) return;
+    this.#queueCheck ??= this.#api.env.timers.after(QUEUE_CHECK_MS, () => {
+      this.#queueCheck = null;
+      this.#countQueue();
+      if (this.#queuedBytes < QUEUED_BYTES_MAX) this.#changed.notify();
+    });
   }
 
   #startIdleTimer(): void {
@@ -170,23 +198,38 @@ class MultiplexedStream {
   #reader: ReadableStreamDefaultReader<Uint8Array> | null = null;
   #unreadBytes = 0;
   #isEnded = false;
-  readonly #changed = new Signal();
+  /** What is left of the chunk that is being sent. */
+  #unsent: Uint8Array = EMPTY_BYTES;
+  readonly #changed: Signal;
+  readonly #socketHasRoom: () => boolean;
+
+  constructor(changed: Signal, socketHasRoom: () => boolean) {
+    this.#changed = changed;
+    this.#socketHasRoom = socketHasRoom;
+  }
 
   async carry(reader: ReadableStreamDefaultReader<Uint8Array>, send: (piece: Uint8Array) => void): Promise<void> {
     this.#reader = reader;
     if (this.#isEnded) return this.end();
-    for (;;) {
-      // A stream that fails just ends: the client retries, and then gets the reason.
-      const { done, value } = await reader.read().catch(() => ({ done: true, value: undefined }));
-      if (done || !value) return;
-      for (let at = 0; at < value.length; at += PIECE_BYTES) {
-        while (this.#unreadBytes >= UNREAD_BYTES_MAX && !this.#isEnded) await this.#changed.wait();
-        if (this.#isEnded) return;
-        const piece = value.subarray(at, at + PIECE_BYTES);
-        this.#unreadBytes += piece.length;
-        send(piece);
-      }
-    }
+    // A stream that fails just ends: the client retries, and then gets the reason.
+    reader.closed.catch(() => this.end());
+    while (!this.#isEnded)
+      if (this.#unsent.length === 0) await this.#read(reader);
+      else if (this.#unreadBytes >= UNREAD_BYTES_MAX || !this.#socketHasRoom()) await this.#changed.wait();
+      else send(this.#takePiece());
+  }
+
+  async #read(reader: ReadableStreamDefaultReader<Uint8Array>): Promise<void> {
+    const { value } = await reader.read().catch(() => ({ value: undefined }));
+    if (value) this.#unsent = value;
+    else this.#isEnded = true;
+  }
+
+  #takePiece(): Uint8Array {
+    const piece = this.#unsent.subarray(0, PIECE_BYTES);
+    this.#unsent = piece.length < this.#unsent.length ? this.#unsent.subarray(PIECE_BYTES) : EMPTY_BYTES;
+    this.#unreadBytes += piece.length;
+    return piece;
   }
 
   taken(bytes: number): void {

@@ -23,6 +23,7 @@ import { listenRedis } from "./redis.ts";
 import { listStores, nodeDirOf, removeStore } from "./store-folders.ts";
 import { connectReal, listenReal } from "./streams.ts";
 import { Certificates } from "./tls.ts";
+import { UnsentResponses } from "./unsent-responses.ts";
 import { type KeySource, wrappingKeysFrom } from "./wrapping-keys.ts";
 
 // Assembles the production Env from Node's clock, timers, sockets and files.
@@ -43,6 +44,8 @@ export function makeRealEnv(parts: RealParts): Env {
   const { log, clientThreads = 0 } = parts;
   const certificates = parts.tls && new Certificates(parts.tls, log);
   const memory = realMemory(parts.memoryBytes);
+  const account = new MemoryAccount(memory.sizes);
+  const unsent = new UnsentResponses(account, timers);
   const certificatesFor = (use: StreamUse | undefined): Certificates | undefined =>
     use === "peers" ? certificates : undefined;
   return {
@@ -60,7 +63,7 @@ export function makeRealEnv(parts: RealParts): Env {
       serveHttp: (local, handler, limits, buffered, sockets) =>
         serveRealHttp(
           local,
-          { handler, buffered, sockets, certificates, hasThread: buffered && clientThreads > 0 },
+          { handler, buffered, sockets, certificates, unsent, hasThread: buffered && clientThreads > 0 },
           limits,
           log,
         ),
@@ -69,7 +72,7 @@ export function makeRealEnv(parts: RealParts): Env {
       httpGet: getReal,
     },
     disk: realDisk(memory.sizes),
-    account: new MemoryAccount(memory.sizes),
+    account,
     archives: realArchives,
     sha256,
     cryptography,

@@ -3,10 +3,12 @@ import { STATUS_CODES } from "node:http";
 import type { Socket } from "node:net";
 import { InternalError } from "../../../kernel/assert.ts";
 import type { BufferedHandler, BufferedRequest, BufferedResponse, Connection, HttpLimits } from "../env.ts";
+import { LARGE_BODY_BYTES } from "../responses.ts";
 import { FastPathParser, type RequestLayout, requestAt } from "./llhttp.ts";
 import { withSharedReadBuffer } from "./shared-read-buffer.ts";
 import { RelayedSocket } from "./socket-thread/relayed-socket.ts";
 import { countDirectWrite } from "./traffic.ts";
+import type { UnsentResponses } from "./unsent-responses.ts";
 
 // A fast path for small HTTP/1.1 requests and responses, which bypasses Node's server and streams, and their cost for each request.
 
@@ -26,6 +28,7 @@ export interface FastPathParts {
   readonly failed: (error: unknown) => BufferedResponse;
   readonly add: (socket: Socket) => ConnectionState;
   readonly by: (socket: Socket) => Connection;
+  readonly unsent: UnsentResponses;
   /** Closes a connection whose first request didn't arrive in time, with a response that says why. */
   readonly refuseSlow: (socket: Socket) => void;
   /** Hands the connection to Node's server permanently. */
@@ -133,9 +136,21 @@ export class FastPathConnection {
     const isLast = this.#isHalfClosed || response.headers.connection === "close" || (isClosing() && !this.#pipelined);
     const hasRoom = write(socket, headOf(response, isLast ? "close" : idleMs), response.body);
     this.#hasResponded = true;
+    if (!hasRoom && socket.writableLength >= LARGE_BODY_BYTES) this.#countUnsent(response.body);
     if (isLast) socket.destroySoon();
     else if (hasRoom) this.#onSent();
     else socket.once("drain", this.#onSent);
+  }
+
+  #countUnsent(body: BufferedResponse["body"]): void {
+    const socket = this.#socket;
+    const held = body instanceof Uint8Array ? body : socket.writableLength;
+    const release = this.#parts.unsent.add(held, () => socket.destroy());
+    const onSent = (): void => {
+      socket.off("drain", onSent).off("close", onSent);
+      release();
+    };
+    socket.on("drain", onSent).on("close", onSent);
   }
 
   /** Called when the response has been sent. A client that doesn't read its responses gets no further ones. */

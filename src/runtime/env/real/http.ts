@@ -26,6 +26,7 @@ import {
   type Log,
   type SocketHandler,
 } from "../env.ts";
+import { isPaced } from "../responses.ts";
 import { noteShortLived } from "./buffer-gc.ts";
 import { type ConnectionState, FastPathConnection, type FastPathParts } from "./http-fast-path.ts";
 import { closing, isHttp2, isTooLarge, makeHttp2, PROTOCOLS, socketOf } from "./http2.ts";
@@ -35,6 +36,7 @@ import { bindError, localAddress, unmapped } from "./node-types.ts";
 import { SocketThread } from "./socket-thread/socket-thread.ts";
 import type { Certificates } from "./tls.ts";
 import { TrafficMeter } from "./traffic.ts";
+import { sendPaced, type UnsentResponses } from "./unsent-responses.ts";
 import { takeSockets } from "./web-sockets.ts";
 
 // The Env's HTTP server on Node: connection limits, timeouts, streamed bodies and graceful shutdown.
@@ -56,6 +58,7 @@ export interface Handlers {
   readonly handler: HttpHandler;
   readonly buffered: BufferedHandler | undefined;
   readonly sockets?: SocketHandler | undefined;
+  readonly unsent: UnsentResponses;
   /** If given, the server speaks HTTPS, and refuses plain HTTP unless the certificates allow it. */
   readonly certificates?: Certificates | undefined;
   /** If true, a worker thread owns the sockets and TLS, and the server gets proxy sockets. */
@@ -64,7 +67,7 @@ export interface Handlers {
 
 export async function serveRealHttp(
   local: Address,
-  { handler, buffered, sockets, certificates, hasThread }: Handlers,
+  { handler, buffered, sockets, unsent, certificates, hasThread }: Handlers,
   limits: HttpLimits,
   log: Log,
 ): Promise<Listener> {
@@ -86,11 +89,20 @@ export async function serveRealHttp(
     const response = handler(request, bodyOf(incoming), by(socketOf(incoming)), incoming.url, parts);
     return "stream" in incoming ? closing(incoming.stream, response) : response;
   };
+  // The objects of HTTP/2 have the members of HTTP/1.1 that are used here.
+  const respond = (pending: Response | Promise<Response>, incoming: object, outgoing: object): typeof pending => {
+    const send = (response: Response): typeof pending =>
+      isPaced(response) ? sendPaced(response, incoming as IncomingMessage, outgoing as ServerResponse, log) : response;
+    return pending instanceof Promise ? pending.then(send) : send(pending);
+  };
   const listenerOf = (hostname?: string): ReturnType<typeof getRequestListener> =>
-    getRequestListener((request, { incoming }) => callHandler(request, incoming), {
-      errorHandler: (error) => toResponse(problemOf(error, log)),
-      ...(hostname !== undefined && { hostname }),
-    });
+    getRequestListener(
+      (request, { incoming, outgoing }) => respond(callHandler(request, incoming), incoming, outgoing),
+      {
+        errorHandler: (error) => toResponse(problemOf(error, log)),
+        ...(hostname !== undefined && { hostname }),
+      },
+    );
   const listener = listenerOf();
   // HTTP/1.0 has no Host header, and load balancers use it for health checks.
   const http10Listener = listenerOf("localhost");
@@ -99,7 +111,10 @@ export async function serveRealHttp(
     if (!limits.takesAnyPath && DOT_SEGMENT.test(incoming.url?.split("?", 1)[0] ?? ""))
       sendProblem(outgoing, DOTS_IN_PATH);
     else if (isTooLarge(incoming, limits)) sendProblem(outgoing, HEADERS_TOO_LARGE);
-    else void (incoming.httpVersion === "1.0" ? http10Listener : listener)(incoming, outgoing);
+    else
+      void (incoming.httpVersion === "1.0" ? http10Listener : listener)(incoming, outgoing).then(() =>
+        unsent.addRest(incoming, outgoing),
+      );
   };
   server.on("request", (incoming: IncomingMessage, outgoing: ServerResponse) => {
     connections.begin(incoming.socket, outgoing);
@@ -121,7 +136,12 @@ export async function serveRealHttp(
     isClosing: () => connections.isClosing,
     answer: handleRequest,
   });
-  takeConnections(server, connections, takeHttp2, buffered && { handler: buffered, limits, answerLater, failed, by });
+  takeConnections(
+    server,
+    connections,
+    takeHttp2,
+    buffered && { handler: buffered, limits, answerLater, failed, by, unsent },
+  );
   const listen = hasThread ? listenInThread : listenHere;
   const port = await listen({ local, server, options, connections, limits, certificates, log });
   const close = (): Promise<void> => {
@@ -239,7 +259,7 @@ function takeConnections(
   server: Server,
   connections: Connections,
   takeHttp2: (socket: Socket) => void,
-  buffered: Pick<FastPathParts, "handler" | "limits" | "answerLater" | "failed" | "by"> | undefined,
+  buffered: Pick<FastPathParts, "handler" | "limits" | "answerLater" | "failed" | "by" | "unsent"> | undefined,
 ): void {
   const event = server instanceof SecureServer ? "secureConnection" : "connection";
   const [serve] = server.listeners(event);

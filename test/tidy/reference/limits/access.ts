@@ -6,6 +6,7 @@ import * as issuers from "../../../../src/core/metadata/issuers.ts";
 import * as keyPatterns from "../../../../src/core/metadata/key-patterns.ts";
 import * as recordSchemas from "../../../../src/core/metadata/record-schemas.ts";
 import * as metadataSchemas from "../../../../src/core/metadata/schemas.ts";
+import * as feed from "../../../../src/db/changes/feed.ts";
 import * as readers from "../../../../src/db/changes/readers.ts";
 import * as schemasBudget from "../../../../src/db/schemas/budget.ts";
 import * as schemasCompile from "../../../../src/db/schemas/compile.ts";
@@ -13,8 +14,10 @@ import * as schemasFormats from "../../../../src/db/schemas/formats.ts";
 import * as schemasPattern from "../../../../src/db/schemas/pattern.ts";
 import * as valuesJson from "../../../../src/db/values/json.ts";
 import * as checkBudget from "../../../../src/replica/write/check-budget.ts";
+import * as memoryAccount from "../../../../src/runtime/env/memory-account.ts";
 import * as keyRules from "../../../../src/security/auth/key-rules.ts";
 import * as setIndex from "../../../../src/security/auth/set-index.ts";
+import * as streamBudget from "../../../../src/security/auth/stream-budget.ts";
 import * as jwt from "../../../../src/security/oidc/jwt.ts";
 import { bytes, count, fraction, millions, minutes, seconds } from "./format.ts";
 import type { Section } from "./section.ts";
@@ -36,13 +39,13 @@ export const ACCESS: readonly Section[] = [
       ["length of a JWT in the login cookie", `${count(handlerSchemas.LOGIN_TOKEN_CHARS_MAX)} characters`],
       ["change feeds of callers with rules on keys, per node", count(readers.READERS_OF_KEYS_MAX)],
       [
-        "memory for the streams and editors of these callers",
-        `${fraction(shareOfHeap("streamsBytes"))} of the heap`,
+        "memory for all streams, with documents, live queries and other lasting work",
+        `${fraction(memoryAccount.LASTING_SHARE)} of the node's account`,
         "503 `too-many-streams`",
       ],
     ],
-    after: `Each stream counts as 33 kB, plus twice the size of its token, plus about 140 bytes and the key's length for each rule. A heap of 512 MB
-(\`--max-old-space-size=512\`) holds 10,000 streams with a few rules each, or about 3,400 streams with 400 rules of 40 characters.`,
+    after: `Each stream counts as ${count(streamBudget.STREAM_BYTES / 1_000)} kB, plus the data that waits for its client. A change feed adds ${count(feed.FEED_BYTES / 1_000)} kB at the holder of each shard that it follows.
+The stream of such a caller adds ${count(streamBudget.GUARD_BYTES / 1_000)} kB, twice the size of its token, and about 140 bytes and the key's length for each rule.`,
   },
   {
     heading: "Access rules",
