@@ -120,7 +120,11 @@ export async function serveRealHttp(
     connections.begin(incoming.socket, outgoing);
     answerLater(() => {
       if (incoming.complete) takeBody(incoming);
-      else watchBody(incoming, limits.requestTimeoutMs);
+      else {
+        watchBody(incoming, limits.requestTimeoutMs);
+        // The stream of a Request copies each piece.
+        noteGarbage(incoming, limits.takesParts ? 1 : 2);
+      }
       handleRequest(incoming, outgoing);
     });
   });
@@ -361,6 +365,15 @@ function watchBody(incoming: IncomingMessage, timeoutMs: number): void {
   incoming.once("close", () => clearInterval(watch));
 }
 
+/** Reports each piece of a body as it arrives, because the pieces of a refused body are garbage too. */
+function noteGarbage(incoming: IncomingMessage, copies: number): void {
+  const push = incoming.push.bind(incoming);
+  incoming.push = (piece: Buffer | null, encoding) => {
+    noteShortLived(copies * (piece?.length ?? 0));
+    return push(piece, encoding);
+  };
+}
+
 function tooSlow(): Error {
   return Object.assign(new Error("slow"), { code: "ERR_HTTP_REQUEST_TIMEOUT" });
 }
@@ -558,7 +571,6 @@ async function* partsOf(incoming: IncomingMessage): AsyncGenerator<Uint8Array> {
   if (outgoing?.headersSent === false) outgoing.writeContinue();
   // A handler that stops reading still has to respond, so the connection stays open.
   for await (const { buffer, byteOffset, length } of incoming.iterator({ destroyOnReturn: false })) {
-    noteShortLived(length);
     yield new Uint8Array(buffer, byteOffset, length);
   }
 }
