@@ -54,6 +54,7 @@ export { type Batch, tooManyItems } from "./records/batch.ts";
 export { weighBatch } from "./records/batch-weight.ts";
 export { mustBeTogether } from "./records/colocation.ts";
 export { editSchema, editsSchema } from "./records/edits/schemas.ts";
+export type { Arriving } from "./records/files.ts";
 export { LOCKS_BUCKET } from "./records/locks.ts";
 export { createByMajority } from "./records/majority-create.ts";
 export { type ProgramRecords, runProgram } from "./records/program.ts";

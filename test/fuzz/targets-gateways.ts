@@ -176,7 +176,10 @@ const FRAMED = [
 function parseFramed(input: Uint8Array): Promise<boolean> {
   return readsAlike(input, async (source) => {
     const trailers = new Map<string, string>();
-    return (await hexOf(unframed(source, input.length % 2 === 0 ? null : () => {}, trailers))) + [...trailers].join();
+    return (
+      (await hexOf(unframed(cryptography, source, input.length % 2 === 0 ? null : () => {}, trailers))) +
+      [...trailers].join()
+    );
   });
 }
 

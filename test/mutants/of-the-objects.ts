@@ -26,8 +26,8 @@ const SPREADS: Patch[] = [
   ],
 ];
 const notWrittenAgain = shelf("", STORIES, [
-  "await this.blobs.put(",
-  "if (!(await this.blobs.has(name))) await this.blobs.put(",
+  "await this.#traffic.write(",
+  "if (!(await this.blobs.has(name))) await this.#traffic.write(",
 ]);
 const spreads = chunks("chunk-deletes-spread", STORIES, ...SPREADS);
 

@@ -128,7 +128,7 @@ export function bodyIncomplete(): InputError {
   return new InputError("body-incomplete", "the request's body broke off before its end");
 }
 
-function tooLarge(bytes: string, limit: BodyLimit): InputError {
+export function tooLarge(bytes: string, limit: BodyLimit): InputError {
   const what = limit.slug === "value-too-large" ? "value" : "body";
   return new InputError(limit.slug, `the ${what} is ${bytes} bytes; the limit is ${limit.bytes} (${limit.setting})`);
 }

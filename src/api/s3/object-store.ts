@@ -57,7 +57,14 @@ export class ObjectStore implements Gateway {
     const domains = config.settings["s3.domain"];
     const port = await openPort(this.#parts, bind, {
       name: "s3",
-      answer: async (call, parts) => withId(await this.#handle(requestOf(call, parts, domains)), call),
+      answer: async (call, parts) => {
+        call.budget = this.#parts.db.router.everywhere.requestMemory.forRequest();
+        try {
+          return withId(await this.#handle(requestOf(call, parts, domains)), call);
+        } finally {
+          call.budget.release();
+        }
+      },
       refusal: (problem, call) => refusalOf(problem, call.id),
       exposed: EXPOSED,
       ownBodyHeaders: ["content-encoding", "content-md5", "content-range", "content-type"],

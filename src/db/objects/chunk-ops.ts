@@ -18,16 +18,21 @@ function bytesIn({ body }: ReceivedReply): Uint8Array {
   throw new LinkError("the holder's answer is malformed");
 }
 
-export const PUT_CHUNK: ShardOp<Uint8Array, string> = {
+/** A chunk that arrives from another node has no claim here yet. */
+export const PUT_CHUNK: ShardOp<{ readonly bytes: Uint8Array; readonly isClaimed: boolean }, string> = {
   name: "chunk-put",
   isRead: false,
   codec: {
-    request: (body) => ({ body }),
-    input: ({ body }) => body,
+    request: ({ bytes }) => ({ body: bytes }),
+    input: ({ body }) => ({ bytes: body, isClaimed: false }),
     reply: (body) => ({ status: 200, headers: {}, body }),
     output: (reply) => parseBody(nameSchema, fromUtf8(bytesIn(reply))),
   },
-  run: async (local, { requestId }, bytes) => chunksAt(local).leases.put(requestId, bytes),
+  async run(local, { requestId }, { bytes, isClaimed }) {
+    const { leases, traffic } = chunksAt(local);
+    const put = (): Promise<string> => leases.put(requestId, bytes);
+    return isClaimed ? put() : traffic.receive(bytes, put);
+  },
 };
 
 export const GET_CHUNK: ShardOp<string, Uint8Array> = {

@@ -1,9 +1,12 @@
+import { present } from "../../kernel/assert.ts";
 import { concatBytes, EMPTY_BYTES, fromBase64, toBase64 } from "../../kernel/bytes.ts";
 import { Unavailable } from "../../replica/api.ts";
 import { AT_ONCE } from "../../replica/chunks/fetch.ts";
 import { nextTurn } from "../../runtime/async/sleep.ts";
-import type { Env, Timers } from "../../runtime/env/env.ts";
+import type { Env } from "../../runtime/env/env.ts";
+import type { MemoryClaim } from "../../runtime/env/memory-account.ts";
 import { type Body, CHUNK_BYTES, type Piece, packPieces, piecesOf } from "../../storage/blobs/manifest.ts";
+import { ByteReader } from "./byte-reader.ts";
 
 // Chunking of object bodies, so that an object of any size is streamed in bounded memory.
 
@@ -19,7 +22,35 @@ const TURN_BYTES = 64 * 2 ** 10;
 const PUTS_AT_ONCE = 6;
 /** Chunk buffers are reused: each lives until its bytes are on disk, so only a full garbage collection would free it. */
 const spareChunks: Uint8Array[] = [];
-const SPARE_CHUNKS_MAX = 16;
+const SPARE_CHUNKS_MAX = 8;
+/** The beginning of a chunk is read before its memory is claimed. So a short body needs no buffer of a chunk's size, and a client that
+ *  sends next to nothing holds none. */
+const HEAD = { bytes: 64 * 2 ** 10, pieces: 16 };
+/** A chunk in flight has a second copy: its encrypted form, its frame between nodes, or the garbage of the chunk before it. */
+export const CHUNK_COPIES = 2;
+
+export type Direction = "upload" | "download";
+export type ChunkClaim = Pick<MemoryClaim, "release">;
+
+/** The memory for the chunks of one upload or download. */
+export interface ChunkMemory {
+  /** Waits for room, so the caller must hold no other claim. Rejects with Unavailable. */
+  claim(bytes: number, direction: Direction): Promise<ChunkClaim>;
+  /** For working ahead. Null if memory is short. */
+  claimIfAmple(bytes: number): ChunkClaim | null;
+  /** The client keeps a claim from being released, until `clientMoved`. `onStall` must release it. */
+  awaitClient(onStall: (error: Error) => void): void;
+  clientMoved(bytes: number): void;
+}
+
+export const NO_CLAIM: ChunkClaim = { release() {} };
+/** For programs that are not a node. */
+const UNCOUNTED: ChunkMemory = {
+  claim: async () => NO_CLAIM,
+  claimIfAmple: () => NO_CLAIM,
+  awaitClient() {},
+  clientMoved() {},
+};
 
 export interface ChunkerEnv extends Pick<Env, "aead" | "timers"> {
   /** True while uploads should give way to other requests. */
@@ -46,26 +77,100 @@ export interface ChunkAccess {
 export class Chunker {
   readonly #env: ChunkerEnv;
   readonly #chunks: ChunkAccess;
+  readonly #memory: ChunkMemory;
+  #turnBytes = 0;
 
-  constructor(env: ChunkerEnv, chunks: ChunkAccess) {
+  constructor(env: ChunkerEnv, chunks: ChunkAccess, memory: ChunkMemory = UNCOUNTED) {
     this.#env = env;
     this.#chunks = chunks;
+    this.#memory = memory;
   }
 
+  /** Only the last chunk may be short, and it is stored after the source has ended without an error. */
   async write(source: AsyncIterable<Uint8Array>, { key, mayInline }: BodyWriteOptions): Promise<Body> {
+    const input = new ByteReader(source);
     const pieces: Promise<Piece>[] = [];
-    for await (const bytes of inChunks(source, this.#env.timers)) {
-      const size = bytes.length;
-      if (mayInline && pieces.length === 0 && size <= INLINE_BYTES_MAX) return { size, data: toBase64(bytes) };
-      const stored = key === undefined ? bytes : this.#env.aead.seal(fromBase64(key), bytes, EMPTY_BYTES);
-      const piece = this.#chunks.put(stored).then((name) => {
-        if (size === CHUNK_BYTES && spareChunks.length < SPARE_CHUNKS_MAX) spareChunks.push(bytes);
-        return { name, size };
-      });
-      pieces.push(awaitedLater(piece));
-      await (this.#env.isBusy() ? Promise.all(pieces.slice(-PUTS_AT_ONCE)) : pieces.at(-PUTS_AT_ONCE));
+    const allPut = (): Promise<unknown> => Promise.all(pieces.slice(-PUTS_AT_ONCE));
+    const claimFor = async (size: number): Promise<ChunkClaim> =>
+      this.#memory.claimIfAmple(CHUNK_COPIES * size) ??
+      allPut().then(() => this.#memory.claim(CHUNK_COPIES * size, "upload"));
+    // A function of its own, so that no variable keeps a chunk in memory while the next one waits for its claim.
+    const storeNext = async (): Promise<Body | null> => {
+      const { bytes, free } = await this.#readChunk(input, claimFor);
+      if (mayInline && pieces.length === 0 && bytes.length <= INLINE_BYTES_MAX) {
+        const data = toBase64(bytes);
+        free();
+        return { size: bytes.length, data };
+      }
+      pieces.push(awaitedLater(this.#put(bytes, key).finally(free)));
+      return null;
+    };
+    try {
+      while (await input.hasMore()) {
+        const inline = await storeNext();
+        if (inline) return inline;
+        await (this.#env.isBusy() ? allPut() : pieces.at(-PUTS_AT_ONCE));
+      }
+    } finally {
+      input.close();
     }
     return this.of(await Promise.all(pieces), key);
+  }
+
+  async #put(bytes: Uint8Array, key: string | undefined): Promise<Piece> {
+    const stored = key === undefined ? bytes : this.#env.aead.seal(fromBase64(key), bytes, EMPTY_BYTES);
+    return { name: await this.#chunks.put(stored), size: bytes.length };
+  }
+
+  async #readChunk(
+    input: ByteReader,
+    claimFor: (size: number) => Promise<ChunkClaim>,
+  ): Promise<{ readonly bytes: Uint8Array; free(): void }> {
+    const head: Uint8Array[] = [];
+    let size = 0;
+    while (size < HEAD.bytes && head.length < HEAD.pieces) {
+      const bytes = await input.read(HEAD.bytes - size);
+      if (bytes.length === 0) {
+        const claim = await claimFor(size);
+        return { bytes: concatBytes(head), free: () => claim.release() };
+      }
+      head.push(bytes);
+      size += bytes.length;
+    }
+    const claim = await claimFor(CHUNK_BYTES);
+    const buffer = spareChunks.pop() ?? new Uint8Array(CHUNK_BYTES);
+    const free = (): void => {
+      if (spareChunks.length < SPARE_CHUNKS_MAX) spareChunks.push(buffer);
+      claim.release();
+    };
+    try {
+      buffer.set(concatBytes(head.splice(0)));
+      return { bytes: buffer.subarray(0, await this.#fill(buffer, size, input)), free };
+    } catch (error) {
+      free();
+      throw error;
+    }
+  }
+
+  /** Fills the buffer from `from` on. Returns where its bytes end. */
+  async #fill(buffer: Uint8Array, from: number, input: ByteReader): Promise<number> {
+    let at = from;
+    this.#memory.clientMoved(from);
+    while (at < buffer.length) {
+      const bytes = await new Promise<Uint8Array>((resolve, reject) => {
+        this.#memory.awaitClient(reject);
+        input.read(buffer.length - at).then(resolve, reject);
+      });
+      this.#memory.clientMoved(bytes.length);
+      if (bytes.length === 0) break;
+      buffer.set(bytes, at);
+      at += bytes.length;
+      this.#turnBytes += bytes.length;
+      if (this.#turnBytes < TURN_BYTES) continue;
+      this.#turnBytes = 0;
+      await nextTurn(this.#env.timers);
+    }
+    return at;
   }
 
   /** The body that has these pieces. */
@@ -73,7 +178,7 @@ export class Chunker {
     return bodyOfPieces(pieces, key, (bytes) => this.#chunks.put(bytes));
   }
 
-  /** The bytes from `from` up to, but excluding, `to`. Rejects with Unavailable if a chunk can't be fetched. */
+  /** The bytes from `from` up to, but excluding, `to`. A chunk is counted until the next one is requested. Rejects with Unavailable if a chunk can't be fetched. */
   async *read(body: Body, from = 0, to: number = body.size): AsyncGenerator<Uint8Array> {
     if (body.data !== undefined) return yield fromBase64(body.data).subarray(from, to);
     const wanted: (Piece & { readonly at: number })[] = [];
@@ -85,12 +190,31 @@ export class Chunker {
     if (at !== body.size) throw badManifest();
     // The object may be deleted while it is read.
     if (wanted.length > AT_ONCE) await this.#chunks.pin(wanted.map(({ name }) => name));
-    const reading: Promise<Uint8Array>[] = [];
-    for (const piece of wanted) {
+    // Only this list may refer to a chunk: a variable would keep it in memory while the next one waits for its claim.
+    const reading: { readonly part: Promise<Uint8Array>; readonly claim: ChunkClaim }[] = [];
+    const begin = (piece: (typeof wanted)[number], claim: ChunkClaim): void => {
       const part = this.#open(piece, body).then((all) => all.subarray(Math.max(0, from - piece.at), to - piece.at));
-      if (reading.push(awaitedLater(part)) >= AT_ONCE) yield await (reading.shift() as Promise<Uint8Array>);
+      reading.push({ part: awaitedLater(part), claim });
+    };
+    const oldest = (): Promise<Uint8Array> => present(reading[0], "a chunk is being read").part;
+    const releaseOldest = (): void => reading.shift()?.claim.release();
+    try {
+      for (let next = 0; next < wanted.length || reading.length > 0;) {
+        const piece = reading.length < AT_ONCE ? wanted[next] : undefined;
+        const bytes = CHUNK_COPIES * (piece?.size ?? 0);
+        let claim = piece && this.#memory.claimIfAmple(bytes);
+        if (reading.length === 0) claim ??= await this.#memory.claim(bytes, "download");
+        if (piece && claim) {
+          begin(piece, claim);
+          next += 1;
+        } else {
+          yield await oldest();
+          releaseOldest();
+        }
+      }
+    } finally {
+      for (const { part, claim } of reading) void awaitedLater(part.finally(() => claim.release()));
     }
-    for (const part of reading) yield await part;
   }
 
   async #open({ name, size }: Piece, { key }: Body): Promise<Uint8Array> {
@@ -127,34 +251,4 @@ function badManifest(): Unavailable {
 function awaitedLater<T>(work: Promise<T>): Promise<T> {
   work.catch(() => {});
   return work;
-}
-
-function assembleChunk(parts: readonly Uint8Array[]): Uint8Array {
-  const chunk = spareChunks.pop() ?? new Uint8Array(CHUNK_BYTES);
-  let at = 0;
-  for (const part of parts) {
-    chunk.set(part, at);
-    at += part.length;
-  }
-  return chunk;
-}
-
-/** Only the last chunk may be short, and it comes after the source has ended without an error. */
-async function* inChunks(source: AsyncIterable<Uint8Array>, timers: Timers): AsyncGenerator<Uint8Array> {
-  let parts: Uint8Array[] = [];
-  let [size, turnBytes] = [0, 0];
-  for await (let bytes of source) {
-    turnBytes += bytes.length;
-    while (size + bytes.length >= CHUNK_BYTES) {
-      const remaining = CHUNK_BYTES - size;
-      yield assembleChunk([...parts, bytes.subarray(0, remaining)]);
-      [parts, size, bytes] = [[], 0, bytes.subarray(remaining)];
-    }
-    parts.push(bytes);
-    size += bytes.length;
-    if (turnBytes < TURN_BYTES) continue;
-    turnBytes = 0;
-    await nextTurn(timers);
-  }
-  if (size > 0) yield concatBytes(parts);
 }

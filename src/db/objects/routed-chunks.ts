@@ -1,14 +1,19 @@
 import type { Shard } from "../../cluster/placement/shard-map.ts";
 import { ignoreTransient, Unavailable } from "../../replica/api.ts";
 import { AT_ONCE } from "../../replica/chunks/fetch.ts";
+import { sleep } from "../../runtime/async/sleep.ts";
 import type { RowKey } from "../../storage/store.ts";
 import type { Context } from "../context.ts";
+import { problemOf } from "../problems.ts";
 import { type Router, retryIfMoved } from "../router/router.ts";
 import type { ShardOp } from "../router/shard-op.ts";
 import { GET_CHUNK, PIN_CHUNKS, PUT_CHUNK, RELEASE_CHUNKS } from "./chunk-ops.ts";
 import type { ChunkAccess } from "./chunker.ts";
+import { chunksAt } from "./local-bodies.ts";
 
 const NAMES_AT_ONCE = 10_000;
+/** The pauses after which a chunk is sent again to a holder that has no memory for it. */
+const RETRY_MS = [50, 100, 200, 400, 800, 1_600, 3_200, 6_400];
 const REPEATABLE = { mayRepeat: true };
 
 /** The chunks in the shard of one record, under one lease. They pass through this node's memory, and only holders store them. */
@@ -30,10 +35,22 @@ export class RoutedChunks implements ChunkAccess {
     this.#record = record;
   }
 
-  put(bytes: Uint8Array): Promise<string> {
+  async put(bytes: Uint8Array): Promise<string> {
+    for (const pauseMs of RETRY_MS) {
+      try {
+        return await this.#putOnce(bytes);
+      } catch (error) {
+        if (problemOf(error)?.problem.type !== "overloaded") throw error;
+      }
+      await sleep(this.#router.everywhere.env.timers, pauseMs);
+    }
+    return this.#putOnce(bytes);
+  }
+
+  #putOnce(bytes: Uint8Array): Promise<string> {
     return retryIfMoved(async () => {
       const shard = this.#router.shardOf(this.#record);
-      const name = await this.#leasing(shard, PUT_CHUNK, bytes);
+      const name = await this.#leasing(shard, PUT_CHUNK, { bytes, isClaimed: true });
       this.#needed.set(name, shard);
       return name;
     });
@@ -62,8 +79,10 @@ export class RoutedChunks implements ChunkAccess {
     if (this.#needed.size === 0) return;
     const { number } = this.#router.shardOf(this.#record);
     const left = [...this.#needed].filter(([, shard]) => shard.number !== number).values();
+    const { traffic } = chunksAt(this.#router.everywhere);
     const copy = async (): Promise<void> => {
-      for (const [name, shard] of left) await this.put(await this.#router.one(shard, GET_CHUNK, this.#context, name));
+      for (const [name, shard] of left)
+        await traffic.relay(async () => this.put(await this.#router.one(shard, GET_CHUNK, this.#context, name)));
     };
     await Promise.all(Array.from({ length: AT_ONCE }, copy));
   }

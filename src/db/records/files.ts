@@ -1,10 +1,11 @@
 import type { Shown } from "../../core/conflicts/projection.ts";
 import { InputError } from "../../kernel/assert.ts";
-import { concatBytes, toBase64Url, toHex } from "../../kernel/bytes.ts";
+import { toBase64Url, toHex } from "../../kernel/bytes.ts";
+import type { Hasher } from "../../runtime/env/cryptography.ts";
 import type { RowKey } from "../../storage/store.ts";
 import type { Context } from "../context.ts";
 import { digestOfParts, filesIn } from "../files/attach.ts";
-import type { Upload } from "../files/staging.ts";
+import type { Part, Upload } from "../files/staging.ts";
 import {
   ADD_PART,
   ADD_PARTIAL,
@@ -14,7 +15,8 @@ import {
   GET_PARTIAL,
   type PartDetails,
 } from "../files/upload-ops.ts";
-import type { ObjectBodies } from "../objects/object-bodies.ts";
+import { ByteReader } from "../objects/byte-reader.ts";
+import type { BodyLease, ObjectBodies } from "../objects/object-bodies.ts";
 import { retryDuringHandoff } from "../objects/object-router.ts";
 import { atOneShard } from "../router/one-shard.ts";
 import type { Router } from "../router/router.ts";
@@ -46,12 +48,18 @@ export type FileChoice =
   | { readonly id: string; readonly name?: string | undefined; readonly type?: string | undefined }
   | { readonly path: readonly string[] };
 
+/** Bytes that are still arriving. */
+export interface Arriving {
+  readonly source: AsyncIterable<Uint8Array>;
+  /** How many the sender has announced. Without it, a quota is checked only after the bytes have arrived. */
+  readonly size: number | undefined;
+}
+
 /** A complete file, and the path in its record at which to attach it. */
-export interface FileWrite extends WriteOptions {
+export interface FileWrite extends WriteOptions, Arriving {
   readonly path: readonly string[];
   readonly type: string;
   readonly name: string | undefined;
-  readonly source: AsyncIterable<Uint8Array>;
 }
 
 /** Where some bytes belong in an upload. */
@@ -69,7 +77,7 @@ export type UploadStatus = {
   readonly partial: { readonly part: number; readonly size: number } | null;
 };
 
-/** Uploads and downloads of the files of records. Bytes pass through this node a part at a time, and only holders store them. Callers
+/** Uploads and downloads of the files of records. Bytes pass through this node a chunk at a time, and only holders store them. Callers
  *  have checked the bucket's name and the key. */
 export class Files {
   readonly #router: Router;
@@ -88,26 +96,36 @@ export class Files {
     router.serve(END_UPLOAD);
   }
 
-  /** Resolves when the part is on a holder's disk, with its digest. */
-  async putPart(context: Context, upload: Upload, part: number, bytes: Uint8Array): Promise<string> {
+  /** Resolves when the part is on a holder's disk. */
+  async putPart(context: Context, upload: Upload, part: number, { source, size }: Arriving): Promise<Part> {
     if (part >= PARTS_MAX) throw fileTooLarge();
-    if (bytes.length === 0) throw new InputError("bad-part", "a part has at least one byte: an empty file has no part");
-    const key = await this.#callHolder(ADMIT_PART, context, { ...upload, part, size: bytes.length });
-    const { env } = this.#router.everywhere;
-    const digest = toBase64Url(env.sha256(bytes).slice(0, HASH_BYTES));
-    await this.#bodies.withLease(upload, async (lease) => {
-      const body = await lease.write(inSlices(bytes), { key: key ?? undefined, mayInline: false });
-      await this.#callHolder(ADD_PART, context, { ...upload, added: { part, digest, body } }, () => lease.gather());
-    });
-    return digest;
+    const input = new ByteReader(source);
+    if (!(await input.hasMore()))
+      throw new InputError("bad-part", "a part has at least one byte: an empty file has no part");
+    const key = (await this.#callHolder(ADMIT_PART, context, { ...upload, part, size: size ?? 1 })) ?? undefined;
+    const bytes = input.take(Number.POSITIVE_INFINITY);
+    return this.#bodies.withLease(upload, (lease) => this.#addPart(context, upload, lease, { part, key, bytes }));
+  }
+
+  async #addPart(
+    context: Context,
+    upload: Upload,
+    lease: BodyLease,
+    { part, key, bytes }: { part: number; key: string | undefined; bytes: AsyncIterable<Uint8Array> },
+  ): Promise<Part> {
+    const hasher = this.#router.everywhere.env.cryptography.hasher("sha256");
+    const body = await lease.write(hashed(bytes, hasher), { key, mayInline: false });
+    const added = { part, digest: toBase64Url(hasher.digest().subarray(0, HASH_BYTES)), body };
+    await this.#callHolder(ADD_PART, context, { ...upload, added }, () => lease.gather());
+    return added;
   }
 
   /** Appends bytes to the upload's partial part, and resolves when they are on a holder's disk. With its last fragment,
    *  the part is stored as if it had arrived whole. So a file's chunks and hash don't depend on where its upload broke. */
-  async putFragment(context: Context, upload: Upload, fragment: Fragment, bytes: Uint8Array): Promise<void> {
+  async putFragment(context: Context, upload: Upload, fragment: Fragment, { source, size }: Arriving): Promise<void> {
     const { part, offset, partSize } = fragment;
     this.#mustAccept(context, upload);
-    checkFragment(fragment, bytes.length);
+    checkFragment(fragment, size ?? partSize - offset);
     const key = (await this.#callHolder(ADMIT_PART, context, { ...upload, part, size: partSize })) ?? undefined;
     const partial = await this.#callHolder(GET_PARTIAL, context, upload);
     const head = partial?.partOf === part && partial.body.key === key ? partial.body : undefined;
@@ -117,15 +135,16 @@ export class Files {
         `the next fragment of part ${part} begins at ${head?.size ?? 0}, not at ${offset}: list the upload's parts, and continue from there`,
       );
     await this.#bodies.withLease(upload, async (lease) => {
-      if (offset + bytes.length === partSize) {
-        const earlier: Uint8Array[] = [];
-        for await (const piece of head ? lease.read(head) : []) earlier.push(piece);
-        await this.putPart(context, upload, part, concatBytes([...earlier, bytes]));
+      const tail = await lease.write(source, { key, mayInline: false });
+      checkFragment(fragment, tail.size);
+      const bodies = (head ? [head, tail] : [tail]).map((body) => ({ record: upload, body }));
+      const body = await lease.concat(bodies, key);
+      if (body.size === partSize) {
+        const bytes = await lease.readToCopy({ record: upload, body });
+        await this.#addPart(context, upload, lease, { part, key, bytes });
         return;
       }
-      const tail = await lease.write(inSlices(bytes), { key, mayInline: false });
-      const bodies = (head ? [head, tail] : [tail]).map((body) => ({ record: upload, body }));
-      const added = { partOf: part, body: await lease.concat(bodies, key) };
+      const added = { partOf: part, body };
       await this.#callHolder(ADD_PARTIAL, context, { ...upload, added }, () => lease.gather());
     });
   }
@@ -146,7 +165,7 @@ export class Files {
   }
 
   /** Uploads a file and attaches it. If that fails, the upload is removed. */
-  async put(context: Context, { path, type, name, source, ...options }: FileWrite): Promise<Ack> {
+  async put(context: Context, { path, type, name, source, size: announced, ...options }: FileWrite): Promise<Ack> {
     const upload = { bucket: options.bucket, key: options.key, upload: this.#newId(context) };
     const described = checkReference({ $file: upload.upload, size: 0, type, name });
     path.reduce<readonly string[]>((above, field) => deeper(above, field), []);
@@ -154,9 +173,11 @@ export class Files {
     let [size, part] = [0, 0];
     const digests: string[] = [];
     try {
-      for await (const bytes of inParts(source)) {
-        digests.push(await this.putPart(context, upload, part++, bytes));
-        size += bytes.length;
+      for (const input = new ByteReader(source); await input.hasMore();) {
+        const bytes = { source: input.take(PART_BYTES), size: announced && Math.min(PART_BYTES, announced - size) };
+        const { digest, body } = await this.putPart(context, upload, part++, bytes);
+        digests.push(digest);
+        size += body.size;
       }
       const digest = digestOfParts(this.#router.everywhere.env.sha256, digests);
       const change = [{ path, slot: { op: "assign", ...fileContent({ ...described, size, digest }) } }] as const;
@@ -188,8 +209,8 @@ export class Files {
   }
 
   /** The bytes of a file that `find` has returned, from `from` up to `to` (exclusive). Rejects with 503 if a chunk is unavailable. */
-  read(record: RowKey, { body }: FileManifest, from: number, to: number): AsyncGenerator<Uint8Array> {
-    return this.#bodies.read({ record, body }, from, to);
+  read(record: RowKey, { body }: FileManifest, from: number, to: number): Promise<ReadableStream<Uint8Array>> {
+    return this.#bodies.lease(record).stream(body, from, to);
   }
 
   /** A request with an Idempotency-Key must name the same file each time. */
@@ -230,26 +251,11 @@ function checkFragment({ part, offset, partSize }: Fragment, size: number): void
     throw new InputError("bad-part", `each fragment of a part but the last has at least ${FRAGMENT_BYTES_MIN} bytes`);
 }
 
-/** The chunker lets other requests run between slices. */
-const SLICE_BYTES = 256 * 2 ** 10;
-
-async function* inSlices(bytes: Uint8Array): AsyncGenerator<Uint8Array> {
-  for (let at = 0; at < bytes.length; at += SLICE_BYTES) yield bytes.subarray(at, at + SLICE_BYTES);
-}
-
-/** Only the last part may be short, and it comes after the source has ended without an error. */
-async function* inParts(source: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
-  let [pieces, size]: [Uint8Array[], number] = [[], 0];
-  for await (let bytes of source) {
-    while (size + bytes.length >= PART_BYTES) {
-      const room = PART_BYTES - size;
-      yield concatBytes([...pieces, bytes.subarray(0, room)]);
-      [pieces, size, bytes] = [[], 0, bytes.subarray(room)];
-    }
-    pieces.push(bytes);
-    size += bytes.length;
+async function* hashed(source: AsyncIterable<Uint8Array>, hasher: Hasher): AsyncGenerator<Uint8Array> {
+  for await (const bytes of source) {
+    hasher.update(bytes);
+    yield bytes;
   }
-  if (size > 0) yield concatBytes(pieces);
 }
 
 function filesShownIn(shown: Shown | undefined): FileManifest[] {

@@ -2,6 +2,7 @@ import { toHex } from "../../kernel/bytes.ts";
 import type { Env } from "../../runtime/env/env.ts";
 import { BlobError, type BlobStore } from "../../storage/blobs/blob-store.ts";
 import { isShortOfInodes, roomLevelOf, Unavailable } from "../api.ts";
+import type { ChunkTraffic } from "./traffic.ts";
 
 // A content-addressed store of chunks, with pins that keep the garbage collector from deleting a chunk that is in use.
 
@@ -45,9 +46,11 @@ export class ChunkStore {
   #spared: Set<string> | null = null;
   #isClosed = false;
   readonly #node: string;
+  readonly #traffic: ChunkTraffic;
   onDamage: () => void = () => {};
 
-  constructor(blobs: BlobStore, env: Pick<Env, "cryptography" | "log">, node: string) {
+  constructor(blobs: BlobStore, env: Pick<Env, "cryptography" | "log">, node: string, traffic: ChunkTraffic) {
+    this.#traffic = traffic;
     this.#node = node;
     this.blobs = blobs;
     this.#env = env;
@@ -96,7 +99,7 @@ export class ChunkStore {
     pins.add(name);
     await this.#change(name, async () => {
       await this.checkFreeSpace();
-      await this.blobs.put(name, bytes);
+      await this.#traffic.write(() => this.blobs.put(name, bytes));
     });
     this.#damaged.delete(name);
   }
@@ -110,6 +113,10 @@ export class ChunkStore {
   /** Null if the chunk is missing or damaged. */
   async get(name: string): Promise<Uint8Array | null> {
     await this.#changing.get(name);
+    return this.#traffic.read(() => this.#read(name));
+  }
+
+  async #read(name: string): Promise<Uint8Array | null> {
     const bytes = await this.blobs.get(name).catch((error: unknown) => {
       if (error instanceof BlobError) return error;
       throw error;

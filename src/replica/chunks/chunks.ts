@@ -4,7 +4,7 @@ import type { Config } from "../../runtime/config/types.ts";
 import type { BufferedResponse, Env } from "../../runtime/env/env.ts";
 import { BLOB_NAME, type BlobStore } from "../../storage/blobs/blob-store.ts";
 import { bodiesIn, mayHaveBodies } from "../../storage/blobs/manifest.ts";
-import { Mutex, Semaphore } from "../../storage/mutex.ts";
+import { Mutex } from "../../storage/mutex.ts";
 import type { RowKey } from "../../storage/store.ts";
 import { isTransient, type ReadRequest, type ReplicaEvent } from "../api.ts";
 import type { Replica } from "../replica.ts";
@@ -17,22 +17,20 @@ import { ChunkLeases } from "./leases.ts";
 import { type AskNode, ChunkPeers, PREFIX } from "./peers.ts";
 import { ChunkRestore } from "./restore.ts";
 import { ChunkResync } from "./resync.ts";
+import { ChunkTraffic } from "./traffic.ts";
 
 // The composition root of the chunk layer: its store, fetching, resync and garbage collection.
 
 /** How often a node checks whether a sweep is due. */
 const CHECK_INTERVAL_MS = 60_000;
 
-/** Chunks that all replicas of a node fetch at a time. Each takes a MiB of memory. */
-const FETCHES_AT_ONCE = 32;
-
 export interface ChunksParts {
   readonly config: Pick<Config, "settings">;
-  readonly env: Pick<Env, "timers" | "clock" | "cryptography" | "log">;
+  readonly env: Pick<Env, "account" | "timers" | "clock" | "cryptography" | "log">;
   readonly replica: Replica;
   readonly blobs: BlobStore;
   readonly askNode: AskNode;
-  /** For a shard: the chunks of the data without a home, whose fetch slots and sweep lock the shard shares. */
+  /** For a shard: the chunks of the data without a home, whose traffic and sweep lock the shard shares. */
   readonly everywhere?: Chunks;
 }
 
@@ -58,12 +56,12 @@ export class Chunks {
   readonly leases: ChunkLeases;
   readonly durability: ChunkDurability;
   readonly restore: ChunkRestore;
+  readonly traffic: ChunkTraffic;
   readonly #parts: ChunksParts;
   readonly #resync: ChunkResync;
   readonly #gc: ChunkGc;
   readonly #handoff: ChunkHandoff;
   readonly #sweeps: Mutex;
-  readonly #fetches: Semaphore;
   /** The records that `isCaughtUp` still waits for. */
   #goal: readonly string[] | null = null;
   /** Null until the cluster is known to have objects. */
@@ -76,12 +74,12 @@ export class Chunks {
   constructor(parts: ChunksParts) {
     const { env, replica, config, everywhere } = parts;
     this.#sweeps = everywhere ? everywhere.#sweeps : new Mutex();
-    this.#fetches = everywhere ? everywhere.#fetches : new Semaphore(FETCHES_AT_ONCE);
+    this.traffic = everywhere?.traffic ?? new ChunkTraffic(env.account);
     this.#parts = parts;
-    this.chunkStore = new ChunkStore(parts.blobs, env, replica.node);
+    this.chunkStore = new ChunkStore(parts.blobs, env, replica.node, this.traffic);
     this.#task = new PeriodicTask(env, () => this.#sweepIfDue().then(() => this.#everyMs));
     this.neighbours = new ChunkPeers(replica, parts.askNode);
-    this.fetcher = new ChunkFetcher(this.chunkStore, this.neighbours, this.#fetches);
+    this.fetcher = new ChunkFetcher(this.chunkStore, this.neighbours, this.traffic);
     const { chunkStore, neighbours, fetcher } = this;
     const shared = { env, replica, chunkStore, neighbours, fetcher, isStopped: () => this.#task.isStopped };
     this.leases = new ChunkLeases(shared);
@@ -89,7 +87,7 @@ export class Chunks {
     this.durability = new ChunkDurability({ ...shared, resync: this.#resync });
     this.restore = new ChunkRestore({ ...shared, resync: this.#resync });
     this.#gc = new ChunkGc({ ...shared, keepMs: () => config.settings["s3.keep"] });
-    this.#handoff = new ChunkHandoff({ ...shared, handOverTo: everywhere ? "all" : "most" });
+    this.#handoff = new ChunkHandoff({ ...shared, traffic: this.traffic, handOverTo: everywhere ? "all" : "most" });
     chunkStore.onDamage = () => this.#resync.wantAll();
   }
 
@@ -229,7 +227,8 @@ export class Chunks {
     const { chunkStore } = this;
     const names = argument.split(",");
     if (verb === "hold") await this.durability.hold(argument);
-    else if (verb === "put" && sent) await chunkStore.pinning((pins) => chunkStore.add(pins, sent));
+    else if (verb === "put" && sent)
+      await this.traffic.receive(sent, () => chunkStore.pinning((pins) => chunkStore.add(pins, sent)));
     else if (!names.every((name) => BLOB_NAME.test(name))) return null;
     else if (verb === "get") return chunkStore.get(names[0] as string);
     else if (verb !== "has") return null;

@@ -1,9 +1,9 @@
 import { type Body, chunksOf } from "../../storage/blobs/manifest.ts";
-import type { Semaphore } from "../../storage/mutex.ts";
 import type { RowKey } from "../../storage/store.ts";
 import { isTransient, Unavailable } from "../api.ts";
 import type { ChunkStore, Pins } from "./chunk-store.ts";
 import type { ChunkPeers } from "./peers.ts";
+import type { ChunkTraffic } from "./traffic.ts";
 
 // Read-through access to chunks, with read repair: a record may arrive before its chunks, and a file may be damaged.
 
@@ -34,13 +34,12 @@ export class ChunkFetcher {
   readonly #fetching = new Map<string, Promise<Fetched>>();
   /** The node that had the last chunk is likely to have the next one. */
   #lastSource: string | null = null;
-  readonly #slots: Semaphore;
+  readonly #traffic: ChunkTraffic;
   /** Where a record's chunks are while its bucket moves here. */
   sourceFor: (key: RowKey) => ChunkSource | undefined = () => undefined;
 
-  /** @param slots each chunk that `keep` fetches takes one */
-  constructor(chunkStore: ChunkStore, neighbours: ChunkPeers, slots: Semaphore) {
-    this.#slots = slots;
+  constructor(chunkStore: ChunkStore, neighbours: ChunkPeers, traffic: ChunkTraffic) {
+    this.#traffic = traffic;
     this.#chunkStore = chunkStore;
     this.#neighbours = neighbours;
   }
@@ -62,7 +61,7 @@ export class ChunkFetcher {
           if (await this.#chunkStore.has(pins, name)) continue;
           // Otherwise a node with a full disk would fetch the same chunks again and again.
           await this.#chunkStore.checkFreeSpace();
-          const { refusal } = await this.#slots.run(() => this.#fetch(name, source));
+          const { refusal } = await this.#traffic.fetch(() => this.#fetch(name, source));
           if (refusal) throw refusal;
         } catch (error) {
           if (!(error instanceof Unavailable)) throw error;

@@ -5,6 +5,7 @@ import { type ChunkStore, failed } from "./chunk-store.ts";
 import type { ChunkFetcher } from "./fetch.ts";
 import type { ChunkPeers } from "./peers.ts";
 import { type ScanParts, scanReferences, throwIfStopped } from "./reference-scan.ts";
+import type { ChunkTraffic } from "./traffic.ts";
 
 // Handoff of chunks before a node is decommissioned or gives up a shard, because it may be the only node that has them.
 
@@ -15,6 +16,7 @@ export interface ChunkHandoffParts extends ScanParts {
   readonly chunkStore: ChunkStore;
   readonly fetcher: ChunkFetcher;
   readonly neighbours: ChunkPeers;
+  readonly traffic: ChunkTraffic;
   /** Which of the other owners must have the chunks. It is the same as for records. */
   readonly handOverTo: "most" | "all";
 }
@@ -98,12 +100,15 @@ export class ChunkHandoff {
   /** Pushes the chunks, because other nodes fetch only from owners, and they don't count a draining node as an
    *  owner. */
   async #pushTo(node: NodeId, names: readonly string[]): Promise<boolean> {
-    const { neighbours, chunkStore } = this.#parts;
+    const { neighbours, chunkStore, traffic } = this.#parts;
     const has = await neighbours.ask(node, `has/${names.join()}`);
     if (!has) return false;
     for (const name of names.filter((_, at) => !has[at])) {
-      const bytes = await chunkStore.get(name);
-      if (bytes && !(await neighbours.ask(node, "put/", bytes))) return false;
+      const isRefused = await traffic.relay(async () => {
+        const bytes = await chunkStore.get(name);
+        return bytes && !(await neighbours.ask(node, "put/", bytes));
+      });
+      if (isRefused) return false;
     }
     return true;
   }

@@ -45,7 +45,7 @@ export async function getFile(api: Api, call: HttpRequest): Promise<Response> {
   headers["content-length"] = String(to - from);
   if (range) headers["content-range"] = `bytes ${from}-${to - 1}/${file.size}`;
   const hasBody = call.method !== "HEAD" && to > from;
-  const body = hasBody ? await streamOf(api.db.files.read(key, file, from, to)) : null;
+  const body = hasBody ? await api.db.files.read(key, file, from, to) : null;
   return new Response(body, { status: range ? 206 : 200, headers });
 }
 
@@ -85,19 +85,4 @@ function rangeOf({ headers }: HttpRequest, size: number, etag: string): readonly
       headers: { "content-range": `bytes */${size}` },
     });
   return [from, first && last ? Math.min(size, Number(last) + 1) : size];
-}
-
-/** The first chunk is read before the response begins, so that most failures get a proper error. A later failure aborts the connection:
- *  after a clean end, half a file would look complete. */
-async function streamOf(parts: AsyncGenerator<Uint8Array>): Promise<ReadableStream<Uint8Array>> {
-  let first: IteratorResult<Uint8Array> | null = await parts.next();
-  return new ReadableStream<Uint8Array>({
-    async pull(controller) {
-      const { done, value } = first ?? (await parts.next());
-      first = null;
-      if (done) controller.close();
-      else controller.enqueue(value);
-    },
-    cancel: async () => void (await parts.return(undefined)),
-  });
 }

@@ -1,6 +1,14 @@
-import { BYTES_TYPE, checkUpload, FILE_BYTES_MAX, fileTooLarge, PART_BYTES, type Upload } from "../../../db/api.ts";
+import {
+  type Arriving,
+  BYTES_TYPE,
+  checkUpload,
+  FILE_BYTES_MAX,
+  fileTooLarge,
+  PART_BYTES,
+  type Upload,
+} from "../../../db/api.ts";
 import { InputError } from "../../../kernel/assert.ts";
-import { arrived, readBody } from "../../listener/body.ts";
+import { arrived, tooLarge } from "../../listener/body.ts";
 import { checkParameters, type HttpRequest, integerOf, type Query } from "../../listener/request.ts";
 import { type Api, baseHeaders, jsonResponse, toResponse } from "../handler/api.ts";
 import { sendAck, VALUE_PARAMETERS, writeOf } from "../records/writes.ts";
@@ -31,11 +39,16 @@ export async function putPart(api: Api, call: HttpRequest): Promise<Response> {
     throw new InputError("bad-parameter", "a fragment of a part needs both offset and partSize");
   const partSize = integerOf(query, "partSize", { min: 1, max: PART_BYTES, otherwise: PART_BYTES });
   const offset = integerOf(query, "offset", { min: 0, max: partSize - 1, otherwise: 0 });
-  const [context, bytes] = [contextOf(call), await readBody(call, PART_LIMIT)];
-  // The last fragment brings the earlier ones into memory.
-  if (offset + bytes.length === partSize) call.budget?.charge(offset);
-  if (query.has("offset")) await api.db.files.putFragment(context, upload, { part, offset, partSize }, bytes);
-  else await api.db.files.putPart(context, upload, part, bytes);
+  const context = contextOf(call);
+  await withBody(
+    call,
+    PART_BYTES,
+    (size) => tooLarge(size, PART_LIMIT),
+    async (bytes) => {
+      if (query.has("offset")) await api.db.files.putFragment(context, upload, { part, offset, partSize }, bytes);
+      else await api.db.files.putPart(context, upload, part, bytes);
+    },
+  );
   return new Response(null, { status: 204, headers: baseHeaders(api, call) });
 }
 
@@ -54,19 +67,40 @@ export async function deleteUpload(api: Api, call: HttpRequest): Promise<Respons
 /** `PUT /v1/files/{bucket}/{key}`. */
 export async function putFile(api: Api, call: HttpRequest): Promise<Response> {
   const { key, path, query } = fileTargetOf(api, call, PUT_PARAMETERS);
-  if (Number(call.headers.get("content-length")) > FILE_BYTES_MAX) throw fileTooLarge();
   const { change: _, returnsValue: __, ...options } = writeOf(call, key, query);
   const file = { path, type: call.headers.get("content-type") ?? BYTES_TYPE, name: query.get("name") };
-  const ack = await api.db.files.put(writeContextOf(call, query), { ...options, ...file, source: bodyOf(call) });
+  const context = writeContextOf(call, query);
+  const put = (bytes: Arriving) => api.db.files.put(context, { ...options, ...file, ...bytes });
+  const ack = await withBody(call, FILE_BYTES_MAX, fileTooLarge, put);
   return toResponse(sendAck(api, call, ack));
 }
 
-async function* bodyOf({ body, source }: HttpRequest): AsyncGenerator<Uint8Array> {
-  if (body) return yield body;
-  const reader = source?.body?.getReader();
-  while (reader) {
-    const { done, value } = await arrived(reader.read());
-    if (done) return;
-    yield value;
+/** Passes the request's body to `store` while it arrives. */
+async function withBody<T>(
+  { body, source, headers }: HttpRequest,
+  bytesMax: number,
+  refusal: (size: string) => Error,
+  store: (bytes: Arriving) => Promise<T>,
+): Promise<T> {
+  const size = body?.length ?? (Number(headers.get("content-length")) || undefined);
+  if (size !== undefined && size > bytesMax) throw refusal(`${size}`);
+  const reader = body ? undefined : source?.body?.getReader();
+  async function* pieces(): AsyncGenerator<Uint8Array> {
+    if (body) yield body;
+    for (let total = 0; reader;) {
+      const { done, value } = await arrived(reader.read());
+      if (done) return;
+      total += value.length;
+      if (total > bytesMax) throw refusal(`more than ${bytesMax}`);
+      yield value;
+    }
+  }
+  try {
+    return await store({ source: pieces(), size });
+  } catch (error) {
+    // Many clients read the response only after they have sent their part, and would see a reset connection instead of the refusal.
+    for (let left = PART_BYTES; reader && left > 0;)
+      left -= (await reader.read().catch(() => null))?.value?.length ?? left;
+    throw error;
   }
 }

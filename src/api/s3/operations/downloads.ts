@@ -1,6 +1,5 @@
 import { concatBytes } from "../../../kernel/bytes.ts";
 import type { BufferedResponse } from "../../../runtime/env/env.ts";
-import { CHUNK_BYTES } from "../../../storage/blobs/manifest.ts";
 import { notModified } from "../../listener/read-conditions.ts";
 import { addSandbox } from "../../listener/sandbox.ts";
 import { attributesOf } from "../lifecycle/due.ts";
@@ -18,6 +17,8 @@ import { emptyResponse, type RequestContext } from "./request-context.ts";
 // S3's GetObject, HeadObject and GetObjectAttributes, with ranges, part numbers and conditions.
 
 export const PARTS_MAX = 10_000;
+/** A response up to this size fits into the buffers of a socket, so its memory needs no claim while the client reads it. */
+const BUFFERED_BYTES_MAX = 64 * 2 ** 10;
 
 export function partNumberOf({ query }: RequestContext): number | undefined {
   if (!query.has("partNumber")) return undefined;
@@ -111,37 +112,17 @@ function addFromSettings(headers: Record<string, string>, exchange: RequestConte
     Object.assign(headers, expirationHeaders(exchange, attributesOf(object)));
 }
 
-/** The first chunk is read before the response starts, so that most failures get a proper error. A later failure aborts the connection,
- *  because after a clean close a truncated file would look complete. */
 async function readBody(
   { storage, bucket, key }: RequestContext,
   { body }: Version,
   from: number,
   to: number,
 ): Promise<Uint8Array | ReadableStream<Uint8Array>> {
-  if (to - from <= CHUNK_BYTES)
-    return storage.bodies.withLease({ bucket, key }, async (lease) => {
-      const parts: Uint8Array[] = [];
-      for await (const part of lease.read(body, from, to)) parts.push(part);
-      return parts.length === 1 ? (parts[0] as Uint8Array) : concatBytes(parts);
-    });
-  const lease = storage.bodies.lease({ bucket, key });
-  const parts = lease.read(body, from, to);
-  const next = (): Promise<IteratorResult<Uint8Array>> =>
-    parts.next().catch((error: unknown) => {
-      lease.release();
-      throw error;
-    });
-  let first: IteratorResult<Uint8Array> | null = await next();
-  return new ReadableStream<Uint8Array>({
-    async pull(controller) {
-      const { done, value } = first ?? (await next());
-      first = null;
-      if (!done) return controller.enqueue(value);
-      lease.release();
-      controller.close();
-    },
-    cancel: () => lease.release(),
+  if (to - from > BUFFERED_BYTES_MAX) return storage.bodies.lease({ bucket, key }).stream(body, from, to);
+  return storage.bodies.withLease({ bucket, key }, async (lease) => {
+    const parts: Uint8Array[] = [];
+    for await (const part of lease.read(body, from, to)) parts.push(part);
+    return parts.length === 1 ? (parts[0] as Uint8Array) : concatBytes(parts);
   });
 }
 

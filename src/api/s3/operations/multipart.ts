@@ -76,13 +76,18 @@ export async function createUpload(exchange: RequestContext): Promise<BufferedRe
   return xmlResponse("InitiateMultipartUploadResult", { Bucket: bucket, Key: key, UploadId: id }, responseHeaders);
 }
 
-function storePart(exchange: RequestContext, upload: Upload, bytes: ChecksummedBody): Promise<Manifest> {
+function storePart(
+  exchange: RequestContext,
+  upload: Upload,
+  bytesFor: (lease: BodyLease) => ChecksummedBody | Promise<ChecksummedBody>,
+): Promise<Manifest> {
   const { storage, uploads, call, bucket } = exchange;
   const number = partNumberOf(exchange);
   if (number === undefined) throw s3Error("InvalidArgument", "a part needs a partNumber");
   mustBeEncrypted(exchange, upload);
   const record = { bucket, key: keyOfPart(upload.id, number) };
   return storage.bodies.withLease(record, async (lease) => {
+    const bytes = await bytesFor(lease);
     const body = await lease.write(bytes, { key: upload.sealedBy, mayInline: false });
     const [id, atMs, { checksum }] = [storage.newId(), storage.nowMs, bytes];
     const part: Manifest = { layout: 1, id, atMs, order: 0, etag: toHex(bytes.md5), body, headers: {}, checksum };
@@ -94,12 +99,12 @@ function storePart(exchange: RequestContext, upload: Upload, bytes: ChecksummedB
 export async function putPart(exchange: RequestContext): Promise<BufferedResponse> {
   const upload = await uploadOf(exchange);
   const bytes = exchange.payload(upload.checksum).asUpload();
-  const part = await storePart(exchange, upload, bytes);
+  const part = await storePart(exchange, upload, () => bytes);
   return emptyResponse(200, { etag: quoted(part), ...checksumHeaders(part.checksum) });
 }
 
 export async function copyPart(exchange: RequestContext): Promise<BufferedResponse | Response> {
-  const { bodies, parts } = exchange.storage;
+  const { cryptography } = exchange.storage.parts.env;
   const [upload, { object, record, headers }] = [await uploadOf(exchange), await sourceOf(exchange)];
   const range = exchange.headers.get("x-amz-copy-source-range");
   const [, first, last] = /^bytes=(\d+)-(\d+)$/.exec(range ?? "") ?? [];
@@ -108,9 +113,9 @@ export async function copyPart(exchange: RequestContext): Promise<BufferedRespon
     throw s3Error("InvalidArgument", "x-amz-copy-source-range must have the form bytes=first-last");
   if (to > object.body.size) throw s3Error("InvalidRange", `the source has ${object.body.size} bytes`);
   if (to - from > UPLOAD_BYTES_MAX) throw s3Error("EntityTooLarge", "a part can have at most 5 GiB");
-  const source = bodies.read({ record, body: object.body }, from, to);
-  const bytes = new ChecksummedBody(parts.env.cryptography, source, upload.checksum);
-  const copy = storePart(exchange, upload, bytes).then((part) => {
+  const bytesFor = async (lease: BodyLease): Promise<ChecksummedBody> =>
+    new ChecksummedBody(cryptography, await lease.readToCopy({ record, body: object.body }, from, to), upload.checksum);
+  const copy = storePart(exchange, upload, bytesFor).then((part) => {
     const result = { LastModified: isoTime(part.atMs), ETag: quoted(part), ...checksumXml(part.checksum, false) };
     return xmlResponse("CopyPartResult", result, headers);
   });

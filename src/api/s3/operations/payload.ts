@@ -19,6 +19,9 @@ export const XML_BYTES_MAX: number = 4 * 2 ** 20;
 /** A setting is checked in one turn of the event loop, and its concurrent values must fit into one record. */
 export const SETTING_BYTES_MAX: number = 256 * 2 ** 10;
 
+/** A body that is read as a whole is in memory as its pieces, joined, as text, and parsed. */
+const WHOLE_COPIES = 5;
+
 export function checksumNamed(text: string | undefined): ChecksumName | undefined {
   return CHECKSUMS.find((name) => name === text?.toLowerCase());
 }
@@ -115,6 +118,7 @@ export class Payload extends ChecksummedBody {
       size += bytes.length;
       if (size > bytesMax)
         throw s3Error("MaxMessageLengthExceeded", `the body of this request can have at most ${bytesMax} bytes`);
+      this.#request.call.budget?.receive(WHOLE_COPIES * bytes.length);
       parts.push(bytes);
     }
     return concatBytes(parts);
@@ -142,7 +146,7 @@ async function* bodyOf(
   const raw = rawBody(request);
   let size = 0;
   const verifier = declaredHash.includes("HMAC") ? check : null;
-  for await (const bytes of isFramed ? joinSmallParts(unframed(raw, verifier, trailers)) : raw) {
+  for await (const bytes of isFramed ? joinSmallParts(unframed(hashing, raw, verifier, trailers)) : raw) {
     size += bytes.length;
     if (size > UPLOAD_BYTES_MAX) throw tooLarge();
     sha?.update(bytes);

@@ -104,7 +104,7 @@ export async function copyObject(exchange: RequestContext): Promise<BufferedResp
     const stored = { record: source.record, body };
     if (isShared && name === checksum?.name) await lease.share(stored);
     else {
-      const bytes = new ChecksummedBody(storage.parts.env.cryptography, storage.bodies.read(stored), name);
+      const bytes = new ChecksummedBody(storage.parts.env.cryptography, await lease.readToCopy(stored), name);
       body = await lease.write(bytes, { key, mayInline: true });
       [etag, checksum, parts] = [toHex(bytes.md5), bytes.checksum, undefined];
     }

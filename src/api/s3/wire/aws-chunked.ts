@@ -1,18 +1,21 @@
 import { fromBinaryString, toBinaryString } from "../../../kernel/binary-string.ts";
-import { concatBytes, EMPTY_BYTES } from "../../../kernel/bytes.ts";
+import { EMPTY_BYTES } from "../../../kernel/bytes.ts";
+import { type Cryptography, hashOf } from "../../../runtime/env/cryptography.ts";
 import { bodyIncomplete } from "../../listener/body.ts";
 import { s3Error } from "./errors.ts";
 import type { ChunkVerifier } from "./sigv4.ts";
 
 const LINE_BYTES_MAX = 1_024;
-/** A signed chunk is held in memory until its signature is checked. Clients send 64 KiB to 1 MiB. */
+/** The bytes of a signed chunk are passed on before its signature is checked. Clients send 64 KiB to 1 MiB. */
 const SIGNED_BYTES_MAX = 16 * 2 ** 20;
 const TRAILERS_MAX = 16;
 const TRAILER_SIGNATURE = "x-amz-trailer-signature";
 const LINE_FEED = 10;
 
-/** Decodes an `aws-chunked` body: chunks that begin with their size and an optional signature, then an empty chunk, then trailers. */
+/** Decodes an `aws-chunked` body: chunks that begin with their size and an optional signature, then an empty chunk, then trailers.
+ *  The caller may use the bytes only after all were read without an error. */
 export async function* unframed(
+  hashing: Cryptography,
   source: AsyncIterator<Uint8Array>,
   check: ChunkVerifier | null,
   trailers: Map<string, string>,
@@ -24,13 +27,12 @@ export async function* unframed(
     const [, digits, signature = ""] = /^([0-9a-fA-F]{1,9})(?:;chunk-signature=(\w+))?$/.exec(line) ?? [];
     size = Number.parseInt(digits ?? "", 16);
     if (!(size <= (check ? SIGNED_BYTES_MAX : Number.POSITIVE_INFINITY))) throw badFraming();
-    if (check) {
-      const parts: Uint8Array[] = [];
-      for await (const part of input.take(size)) parts.push(part);
-      const piece = concatBytes(parts);
-      check("PAYLOAD", piece, signature);
-      yield piece;
-    } else yield* input.take(size);
+    const hasher = check && hashing.hasher("sha256");
+    for await (const part of input.take(size)) {
+      hasher?.update(part);
+      yield part;
+    }
+    if (hasher) check?.("PAYLOAD", hasher.digest(), signature);
     if (size > 0 && (await input.line()) !== "") throw badFraming();
   }
   for (let lines = 0, line = await input.line(); line !== null; line = await input.line()) {
@@ -40,7 +42,7 @@ export async function* unframed(
   }
   if (!check || trailers.size === 0) return;
   const lines = [...trailers].flatMap(([name, value]) => (name === TRAILER_SIGNATURE ? [] : [`${name}:${value}\n`]));
-  check("TRAILER", fromBinaryString(lines.join("")), trailers.get(TRAILER_SIGNATURE) ?? "");
+  check("TRAILER", hashOf(hashing, "sha256", fromBinaryString(lines.join(""))), trailers.get(TRAILER_SIGNATURE) ?? "");
 }
 
 function badFraming(): Error {

@@ -15,7 +15,7 @@ const SKEW_MS = 15 * 60_000;
 const WEEK_SECONDS = 7 * 86_400;
 
 /** Verifies the next chunk of a body that is sent in signed chunks. The trailers are the last chunk. */
-export type ChunkVerifier = (kind: "PAYLOAD" | "TRAILER", bytes: Uint8Array, signature: string) => void;
+export type ChunkVerifier = (kind: "PAYLOAD" | "TRAILER", sha256: Uint8Array, signature: string) => void;
 
 /** The identity that a request claims, not yet verified. */
 export interface SignatureClaim {
@@ -146,8 +146,8 @@ function version4(
     if (!equalMacs(utf8(expected), utf8(signature)))
       mustMatch(signatureFor(pathEncode(decodeURIComponent(call.path))), signature);
     let previousSignature = signature;
-    return (kind, bytes, received) => {
-      const hashes = kind === "PAYLOAD" ? [sha(EMPTY_BYTES), sha(bytes)] : [sha(bytes)];
+    return (kind, sha256, received) => {
+      const hashes = kind === "PAYLOAD" ? [sha(EMPTY_BYTES), toHex(sha256)] : [toHex(sha256)];
       previousSignature = sign([`${ALGORITHM}-${kind}`, ...head, previousSignature, ...hashes].join("\n"));
       mustMatch(previousSignature, received);
     };
