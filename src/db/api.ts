@@ -35,6 +35,7 @@ export type { Caller, EngineName, Hub, HubSession, Relay, Room, Viewer } from ".
 export { CLOSE, sendBounded, WAITING_BYTES_MAX } from "./documents/message-socket.ts";
 export type { Form, Selection } from "./documents/read.ts";
 export { callerSchema } from "./documents/shard-lanes.ts";
+export { MESSAGE_BYTES, NO_MEMORY, type SocketMemory } from "./documents/socket-memory.ts";
 export { EventQueue, eventText, HEARTBEAT_MS, MAX_STREAMS, type Push } from "./event-queue.ts";
 export type { Upload } from "./files/staging.ts";
 export { checkBucket, checkKey, checkReason } from "./keys.ts";

@@ -207,6 +207,7 @@ test("a document of automerge-repo that has no place is refused alone, and serve
           goOn = () => resolve(null);
         }),
       { author: "ben" },
+      0,
     ),
   );
   const refused: string[] = [];

@@ -6,6 +6,7 @@ import {
   type Relay,
   type Room,
   type ShardSockets,
+  type SocketMemory,
   sendBounded,
   type Viewer,
 } from "../../db/api.ts";
@@ -60,8 +61,13 @@ interface DocumentSession extends Viewer {
 
 /** Serves a client of automerge-repo's WebSocket adapter. One socket carries many documents; each is synced by Automerge's own
  *  protocol. */
-export function serveAutomergeRepo(hub: Hub, options: AutomergeRepoOptions, socket: MessageSocket): void {
-  new Connection(hub, options, socket).open();
+export function serveAutomergeRepo(
+  hub: Hub,
+  options: AutomergeRepoOptions,
+  socket: MessageSocket,
+  memory: SocketMemory,
+): void {
+  new Connection(hub, options, socket).open(memory);
 }
 
 /** Lets a client join, and then forwards each of its messages to the lane of its document.
@@ -166,8 +172,8 @@ class Connection {
     this.#client = new Client(options, socket);
   }
 
-  open(): void {
-    inOrder(this.#socket, {
+  open(memory: SocketMemory): void {
+    inOrder(this.#socket, memory, {
       take: async (received) => {
         await this.#handleMessage(received);
         return null;

@@ -21,13 +21,16 @@ export type EditorsOf = (context: Pick<Context, "isSecure">, bucket: string) => 
 
 /** Also serves the lanes that end at this node's shards. */
 export function openEditors({ documents }: Database, config: Pick<Config, "limits">): EditorsOf {
+  const memory = documents.sockets;
   documents.serveLanes((hub, request, socket) => {
     const { bucket } = request;
-    if (request.protocol === "y-websocket") serveYWebsocket(hub, { bucket, key: request.key }, request.caller, socket);
-    else if (request.protocol === "hocuspocus") serveHocuspocusLane(hub, hocuspocusKeyOf(config, bucket), socket);
+    if (request.protocol === "y-websocket")
+      serveYWebsocket(hub, { bucket, key: request.key }, request.caller, socket, memory);
+    else if (request.protocol === "hocuspocus")
+      serveHocuspocusLane(hub, hocuspocusKeyOf(config, bucket), socket, memory);
     else {
       const { names, caller, writes } = request;
-      serveAutomergeRepo(hub, { ...names, keyOf: automergeKeyOf(config, bucket), caller, writes }, socket);
+      serveAutomergeRepo(hub, { ...names, keyOf: automergeKeyOf(config, bucket), caller, writes }, socket, memory);
     }
   });
   return (context, bucket) => {
@@ -35,19 +38,19 @@ export function openEditors({ documents }: Database, config: Pick<Config, "limit
     return {
       yWebsocket(key, caller, socket) {
         const connection = connect(socket);
-        if (connection.hub) return serveYWebsocket(connection.hub, key, caller, connection.socket);
+        if (connection.hub) return serveYWebsocket(connection.hub, key, caller, connection.socket, memory);
         const lanes = connection.lanesFor({ protocol: "y-websocket", ...key, caller });
         connection.socket.open({ onMessage: (message) => lanes.send(key, message), onClose: () => {} });
         lanes.open(key);
       },
       hocuspocus(options, socket) {
         const connection = connect(socket);
-        if (connection.hub) return serveHocuspocus(connection.hub, options, connection.socket);
+        if (connection.hub) return serveHocuspocus(connection.hub, options, connection.socket, memory);
         splitHocuspocus(connection.lanesFor({ protocol: "hocuspocus", bucket }), options, connection.socket);
       },
       automergeRepo(options, socket) {
         const connection = connect(socket);
-        if (connection.hub) return serveAutomergeRepo(connection.hub, options, connection.socket);
+        if (connection.hub) return serveAutomergeRepo(connection.hub, options, connection.socket, memory);
         const { lanesFor } = connection;
         const { peerId, storageId, caller, writes } = options;
         const lanesOf = (joinedBy: string): ShardSockets =>

@@ -1,7 +1,15 @@
 import { hasContent, readVarString, readVarUint } from "lib0/decoding";
 import { createEncoder, toUint8Array, writeUint8Array, writeVarString, writeVarUint } from "lib0/encoding";
 import { z } from "zod";
-import { type Caller, CLOSE, callerSchema, type Hub, type ShardSockets, sendBounded } from "../../db/api.ts";
+import {
+  type Caller,
+  CLOSE,
+  callerSchema,
+  type Hub,
+  type ShardSockets,
+  type SocketMemory,
+  sendBounded,
+} from "../../db/api.ts";
 import { InputError } from "../../kernel/assert.ts";
 import type { MessageSocket } from "../../runtime/env/env.ts";
 import type { RowKey } from "../../storage/store.ts";
@@ -24,7 +32,12 @@ export interface HocuspocusOptions {
 
 /** Serves a client of Hocuspocus' provider. One socket carries many documents. Each message begins with an address: the
  *  document's name and perhaps a session. Responses carry the same address. */
-export function serveHocuspocus(hub: Hub, options: HocuspocusOptions, socket: MessageSocket): void {
+export function serveHocuspocus(
+  hub: Hub,
+  options: HocuspocusOptions,
+  socket: MessageSocket,
+  memory: SocketMemory,
+): void {
   const sessions = new Map<string, YjsSession>();
   const send = (address: string, type: number, ...rest: (number | string | Uint8Array)[]): void =>
     sendBounded(socket, messageOf(address, type, rest));
@@ -40,7 +53,7 @@ export function serveHocuspocus(hub: Hub, options: HocuspocusOptions, socket: Me
     const caller = options.authorize(key, token);
     const session = await YjsSession.begin(hub, key, caller, {
       isAskedBack: true,
-      send: (message) => sendBounded(socket, messageOf(address, message)),
+      send: (message) => sendBounded(socket, sharedMessageOf(address, message)),
       onStored: (isStored) => send(address, TYPE.syncStatus, isStored ? 1 : 0),
       // The protocol can close a single document, but its clients open that one again only on a new connection.
       onClosed: (reason) => socket.close(CLOSE.tryAgainLater, reason),
@@ -81,7 +94,7 @@ export function serveHocuspocus(hub: Hub, options: HocuspocusOptions, socket: Me
     return pending && { rest: pending.rest.catch(refused).then(() => {}) };
   }
 
-  inOrder(socket, {
+  inOrder(socket, memory, {
     take: handleMessage,
     failed: (error) => closeFor(socket, error),
     end: () => {
@@ -130,13 +143,18 @@ export function splitHocuspocus(lanes: ShardSockets, options: HocuspocusOptions,
 }
 
 /** Serves the holder's end of a lane that `splitHocuspocus` fills. */
-export function serveHocuspocusLane(hub: Hub, keyOf: HocuspocusOptions["keyOf"], lane: MessageSocket): void {
+export function serveHocuspocusLane(
+  hub: Hub,
+  keyOf: HocuspocusOptions["keyOf"],
+  lane: MessageSocket,
+  memory: SocketMemory,
+): void {
   const authorize = (_: RowKey, text: string): Caller => {
     const verdict = verdictSchema.parse(JSON.parse(text));
     if ("denied" in verdict) throw new InputError("forbidden", verdict.denied);
     return verdict;
   };
-  serveHocuspocus(hub, { keyOf, authorize }, lane);
+  serveHocuspocus(hub, { keyOf, authorize }, lane, memory);
 }
 
 function orRefusal<T>(make: () => T): T | InputError {
@@ -192,6 +210,14 @@ function nameIn(address: string): string {
   if (address.length - name.length - 1 > SESSION_CHARS_MAX)
     throw new InputError("bad-message", `the id of a session has at most ${SESSION_CHARS_MAX} characters`);
   return name;
+}
+
+const shared = new WeakMap<Uint8Array, Map<string, Uint8Array>>();
+
+/** An update goes to all clients of a document, so it is encoded once for each address under which they know the document. */
+function sharedMessageOf(address: string, message: Uint8Array): Uint8Array {
+  const byAddress = shared.getOrInsertComputed(message, () => new Map());
+  return byAddress.getOrInsertComputed(address, () => messageOf(address, message));
 }
 
 /** Writes an address, followed by a whole message of y-protocols, or by a message type and its parts. */

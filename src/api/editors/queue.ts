@@ -1,8 +1,5 @@
-import { CLOSE, WAITING_BYTES_MAX } from "../../db/api.ts";
+import { CLOSE, MESSAGE_BYTES, NO_MEMORY, type SocketMemory, WAITING_BYTES_MAX } from "../../db/api.ts";
 import type { MessageSocket } from "../../runtime/env/env.ts";
-
-/** What a waiting message takes in memory besides its bytes. It counts towards the limit, so that tiny messages are not free. */
-const MESSAGE_BYTES = 256;
 
 /** A message whose handling has begun. The next message may begin while the rest of this one is still running. */
 export interface PendingMessage {
@@ -18,7 +15,7 @@ export interface MessageHandlers {
 }
 
 /** Handles a socket's messages in order, and limits how many bytes may wait. */
-export function inOrder(socket: MessageSocket, handlers: MessageHandlers): void {
+export function inOrder(socket: MessageSocket, memory: SocketMemory, handlers: MessageHandlers): void {
   let waitingBytes = 0;
   let last: Promise<void> = Promise.resolve();
   let rests: Promise<void> = Promise.resolve();
@@ -28,6 +25,7 @@ export function inOrder(socket: MessageSocket, handlers: MessageHandlers): void 
       const bytes = MESSAGE_BYTES + message.length;
       if (waitingBytes > 0 && waitingBytes + bytes > WAITING_BYTES_MAX)
         return socket.close(CLOSE.tryAgainLater, "wait for answers");
+      if (!memory.hold(bytes, waitingBytes)) return socket.close(CLOSE.tryAgainLater, NO_MEMORY);
       waitingBytes += bytes;
       const begun = last.then(() => handlers.take(message));
       last = begun.then(() => {}, failed);
@@ -37,6 +35,7 @@ export function inOrder(socket: MessageSocket, handlers: MessageHandlers): void 
       );
       rests = Promise.all([rests, rest]).then(() => {
         waitingBytes -= bytes;
+        memory.release(bytes);
       });
     },
     onClose: () => void rests.finally(() => handlers.end()),

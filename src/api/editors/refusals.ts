@@ -35,8 +35,7 @@ export function isBaseMissing(error: unknown): boolean {
   return ["no-base", "document-closed"].includes(slugOf(error) ?? "");
 }
 
-/** True if no further document fits into memory. Documents throws this error (`NoPlaceError`) while all documents in memory are
- *  being edited. */
+/** True if no further document or edit fits into memory (`NoPlaceError`). */
 export function hasNoPlace(error: unknown): boolean {
   return error instanceof Error && error.name === "NoPlaceError";
 }

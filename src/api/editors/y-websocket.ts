@@ -1,6 +1,6 @@
 import { readVarUint } from "lib0/decoding";
 import { createEncoder, toUint8Array, writeVarString, writeVarUint } from "lib0/encoding";
-import { type Caller, CLOSE, type Hub, sendBounded } from "../../db/api.ts";
+import { type Caller, CLOSE, type Hub, type SocketMemory, sendBounded } from "../../db/api.ts";
 import type { MessageSocket } from "../../runtime/env/env.ts";
 import type { RowKey } from "../../storage/store.ts";
 import { inOrder } from "./queue.ts";
@@ -13,7 +13,13 @@ const DENIED = 0;
 const GIVE_UP = 4_000;
 
 /** Serves a client of y-websocket. One socket carries one document, which the URL names. */
-export function serveYWebsocket(hub: Hub, key: RowKey, caller: Caller, socket: MessageSocket): void {
+export function serveYWebsocket(
+  hub: Hub,
+  key: RowKey,
+  caller: Caller,
+  socket: MessageSocket,
+  memory: SocketMemory,
+): void {
   const send = (message: Uint8Array): void => sendBounded(socket, message);
   const close = (error: unknown): void => {
     const status = finalStatus(error);
@@ -31,7 +37,7 @@ export function serveYWebsocket(hub: Hub, key: RowKey, caller: Caller, socket: M
     onClosed: (reason) => socket.close(CLOSE.tryAgainLater, reason),
   });
   const greeted = opening.then((session) => session.greet());
-  inOrder(socket, {
+  inOrder(socket, memory, {
     take: async (bytes) => {
       const message = reading(bytes, (input) => readMessage(readVarUint(input), input));
       await greeted;

@@ -5,6 +5,7 @@ import { isServedBy } from "../router/bucket-home.ts";
 import type { LaneClient } from "./lane-sockets.ts";
 import { CLOSE, MOVED, sendBounded, WAITING_BYTES_MAX } from "./message-socket.ts";
 import type { Lane, LaneRequest, ShardLanes } from "./shard-lanes.ts";
+import { MESSAGE_BYTES, NO_MEMORY } from "./socket-memory.ts";
 
 /** If a shard has no holder, the client is disconnected after this delay, because y-websocket reconnects at once. */
 const REFUSAL_MS = 1_000;
@@ -59,10 +60,10 @@ export class ClientLanes implements ShardSockets {
     const queuedBytes = this.#waitingBytes + (lane?.queuedBytes ?? 0);
     if (queuedBytes > WAITING_BYTES_MAX) this.#close(CLOSE.tryAgainLater, "wait for answers");
     else if (lane) lane.send(message);
-    else {
+    else if (this.#lanes.memory.hold(MESSAGE_BYTES + message.length, this.#waitingBytes)) {
       waiting.push(message);
-      this.#waitingBytes += message.length;
-    }
+      this.#waitingBytes += MESSAGE_BYTES + message.length;
+    } else this.#close(CLOSE.tryAgainLater, NO_MEMORY);
   }
 
   /** Opens the lane to this document's shard, unless it is open. Null once the client's socket is being closed. */
@@ -78,7 +79,10 @@ export class ClientLanes implements ShardSockets {
     this.#opened.set(shard.number, opened);
     this.#connect(opened).catch((error: unknown) => {
       const reason = error instanceof Error ? error.message : "it failed";
-      router.everywhere.env.timers.after(REFUSAL_MS, () => this.#close(CLOSE.tryAgainLater, reason));
+      router.everywhere.env.timers.after(REFUSAL_MS, () => {
+        this.#close(CLOSE.tryAgainLater, reason);
+        this.#takeWaiting(opened);
+      });
     });
     return opened;
   }
@@ -86,12 +90,16 @@ export class ClientLanes implements ShardSockets {
   async #connect(opened: Opened): Promise<void> {
     const lane = await this.#lanes.open(opened.shard, this.#request, this.#client);
     // The client may have disconnected by now, but its edits must still be applied.
-    for (const message of opened.waiting.splice(0)) {
-      this.#waitingBytes -= message.length;
-      lane.send(message);
-    }
+    for (const message of this.#takeWaiting(opened)) lane.send(message);
     opened.lane = lane;
     if (this.#isEnded) lane.end();
+  }
+
+  #takeWaiting({ waiting }: Opened): Uint8Array[] {
+    const bytes = waiting.reduce((sum, { length }) => sum + MESSAGE_BYTES + length, 0);
+    this.#waitingBytes -= bytes;
+    this.#lanes.memory.release(bytes);
+    return waiting.splice(0);
   }
 
   /** Closes the socket if a lane's holder was replaced. The holder itself may not know that yet. */

@@ -1,5 +1,6 @@
 import { EVERYWHERE, shardAt } from "../../cluster/placement/shard-map.ts";
 import { homeOf } from "../../core/metadata/homes.ts";
+import { documentMemoryOf } from "../../replica/documents/document-memory.ts";
 import type { Hub } from "../../replica/documents/hub.ts";
 import type { MessageSocket } from "../../runtime/env/env.ts";
 import type { Context } from "../context.ts";
@@ -10,6 +11,7 @@ import { listEdits, undoEdits } from "./history.ts";
 import { untilMoved, whileOpen } from "./message-socket.ts";
 import { readDocument } from "./read.ts";
 import { type LaneRequest, type ServeLane, ShardLanes } from "./shard-lanes.ts";
+import { SocketMemory } from "./socket-memory.ts";
 import { applyUpdate, replaceText } from "./write.ts";
 
 export type { EngineName } from "../../replica/documents/engine.ts";
@@ -25,12 +27,15 @@ export type EditorConnection =
 /** Operations on Yjs and Automerge documents. The methods that end in `At` run on a local shard, so the protocol must first bring its
  *  request to a holder, as src/api/http/forward does. */
 export class Documents {
+  readonly sockets: SocketMemory;
   readonly #router: Router;
   readonly #lanes: ShardLanes;
 
   constructor(router: Router) {
     this.#router = router;
-    this.#lanes = new ShardLanes(router);
+    const { account, timers } = router.everywhere.env;
+    this.sockets = new SocketMemory(documentMemoryOf(account), timers);
+    this.#lanes = new ShardLanes(router, this.sockets);
   }
 
   readonly readAt: typeof readDocument = readDocument;
@@ -51,10 +56,14 @@ export class Documents {
     const { everywhere } = this.#router;
     const home = everywhere.placement && everywhere.plane.state && homeOf(everywhere.plane.state, bucket);
     if (!home && !everywhere.upstream)
-      return (socket) => ({ socket: untilMoved(everywhere, bucket, EVERYWHERE, socket), hub: everywhere.hub });
+      return (socket) => ({
+        socket: untilMoved(everywhere, bucket, EVERYWHERE, this.sockets.counting(socket)),
+        hub: everywhere.hub,
+      });
     if (home) this.#router.mustBeAllowed(home, context);
     const shard = home ? shardAt(home, 0) : EVERYWHERE;
-    return (socket) => {
+    return (accepted) => {
+      const socket = this.sockets.counting(accepted);
       let lanes: ClientLanes | null = null;
       return {
         socket: whileOpen(untilMoved(everywhere, bucket, shard, socket), () => () => lanes?.end()),

@@ -20,7 +20,7 @@ import type { LocalShard } from "../local-shard.ts";
 import { documentJson } from "../shard/document-loader.ts";
 import { RawJson, type View } from "../values/json.ts";
 import { rfc3339 } from "../values/rfc3339.ts";
-import { type StoredDocument, storedDocument } from "./stored-document.ts";
+import { type StoredDocument, withStoredDocument } from "./stored-document.ts";
 import { acknowledgeEdit, type Edited, type EditOptions, editorOf, editTermsOf } from "./write.ts";
 
 // The history of a document, and selective undo. Each stored edit has its author and time, so neither feature needs a separate log.
@@ -48,10 +48,11 @@ export interface Undo {
   readonly isDryRun?: boolean;
 }
 
-async function storedOrThrow(local: LocalShard, key: RowKey): Promise<StoredDocument> {
-  const stored = await storedDocument(local, key);
-  if (stored) return stored;
-  throw new ProblemError("unknown", `there is no document ${key.bucket}/${key.key} at this node`);
+function withStored<T>(local: LocalShard, key: RowKey, work: (stored: StoredDocument) => Promise<T>): Promise<T> {
+  return withStoredDocument(local, key, async (stored) => {
+    if (stored) return work(stored);
+    throw new ProblemError("unknown", `there is no document ${key.bucket}/${key.key} at this node`);
+  });
 }
 
 function historyFromMs({ env, config, replica }: LocalShard, { bucket }: RowKey): number {
@@ -69,23 +70,24 @@ export async function listEdits(local: LocalShard, { caller }: Context, key: Row
   const isWanted = wantedBy(local, key, query);
   const scope = `history\0${key.bucket}\0${key.key}`;
   const after = cursor === undefined ? null : local.tokens.cursors.open(scope, cursor);
-  const { parts, engine, deletion } = await storedOrThrow(local, key);
-  const undone = undoneIn(parts);
-  const left = newestFirst(parts).filter((part) => isWanted(part) && (after === null || isAfter(part, after)));
-  const sessions = isEach
-    ? left.map((part): Session => ({ parts: [part], isUndone: undone.has(part) }))
-    : sessionsOf(left, undone);
-  const shown = sessions.slice(0, limit);
-  const last = sessions.length > shown.length ? shown.at(-1)?.parts.at(-1) : undefined;
-  const view: View = {
-    bucket: key.bucket,
-    key: key.key,
-    engine,
-    deleted: deletion ? { by: deletion.author, at: rfc3339(deletion.atMs), reason: deletion.reason } : undefined,
-    edits: shown.map((session) => sessionView(local, key, session)),
-    cursor: last && local.tokens.cursors.issue(scope, cursorPositionOf(last)),
-  };
-  return view;
+  return withStored(local, key, async ({ parts, engine, deletion }) => {
+    const undone = undoneIn(parts);
+    const left = newestFirst(parts).filter((part) => isWanted(part) && (after === null || isAfter(part, after)));
+    const sessions = isEach
+      ? left.map((part): Session => ({ parts: [part], isUndone: undone.has(part) }))
+      : sessionsOf(left, undone);
+    const shown = sessions.slice(0, limit);
+    const last = sessions.length > shown.length ? shown.at(-1)?.parts.at(-1) : undefined;
+    const view: View = {
+      bucket: key.bucket,
+      key: key.key,
+      engine,
+      deleted: deletion ? { by: deletion.author, at: rfc3339(deletion.atMs), reason: deletion.reason } : undefined,
+      edits: shown.map((session) => sessionView(local, key, session)),
+      cursor: last && local.tokens.cursors.issue(scope, cursorPositionOf(last)),
+    };
+    return view;
+  });
 }
 
 function wantedBy(local: LocalShard, key: RowKey, filter: EditFilter): (part: Part) => boolean {
@@ -145,13 +147,15 @@ export async function undoEdits(
     );
   const span = [rfc3339(fromMs), rfc3339(toMs)] as const;
   const reason = checkReason(undoReason(author, ...span, request.reason ?? writeOptions.reason));
-  const { engine, parts, deletion } = await storedOrThrow(local, key);
-  if (deletion)
-    throw new ProblemError("deleted", `${key.bucket}/${key.key} was deleted: there is nothing to undo in it`);
-  const undo = await findUndo(local.documents, engine, parts, { author, fromMs, toMs }, local.env.sha256);
-  const shown = await inspectDocument(local.documents, engine, parts, async (doc) => {
-    if (undo.update) await doc.apply(undo.update);
-    return documentJson(doc);
+  const { engine, edits, update, shown } = await withStored(local, key, async ({ engine, parts, deletion }) => {
+    if (deletion)
+      throw new ProblemError("deleted", `${key.bucket}/${key.key} was deleted: there is nothing to undo in it`);
+    const undo = await findUndo(local.documents, engine, parts, { author, fromMs, toMs }, local.env.sha256);
+    const json = await inspectDocument(local.documents, engine, parts, async (doc) => {
+      if (undo.update) await doc.apply(undo.update);
+      return documentJson(doc);
+    });
+    return { engine, edits: undo.parts.reduce((sum, part) => sum + part.edits, 0), update: undo.update, shown: json };
   });
   const view: View = {
     bucket: key.bucket,
@@ -160,13 +164,13 @@ export async function undoEdits(
     author,
     from: span[0],
     to: span[1],
-    edits: undo.parts.reduce((sum, { edits }) => sum + edits, 0),
+    edits,
     shown: new RawJson(shown),
   };
-  if (isDryRun || !undo.update) return { view, edited: null };
-  const make = async (): Promise<Uint8Array | null> => undo.update;
+  if (isDryRun || !update) return { view, edited: null };
+  const make = async (): Promise<Uint8Array | null> => update;
   const result = await local.documents.use(key, engine, (room) =>
-    room.change(make, editorOf({ ...writeOptions, reason })),
+    room.change(make, editorOf({ ...writeOptions, reason }), update.length),
   );
   return { view, edited: await acknowledgeEdit(local, key, result, writeOptions) };
 }

@@ -1,10 +1,11 @@
 import { z } from "zod";
 import { EMPTY_BYTES } from "../../kernel/bytes.ts";
 import type { MessageSocket } from "../../runtime/env/env.ts";
-import type { Channel } from "../../runtime/transport/channels.ts";
+import { type Channel, REPORT_BYTES } from "../../runtime/transport/channels.ts";
 import { parseBody } from "../../runtime/transport/frames.ts";
 import { LinkError } from "../../runtime/transport/link.ts";
 import { CLOSE } from "./message-socket.ts";
+import type { SocketMemory } from "./socket-memory.ts";
 
 // The two ends of a lane, the virtual socket that connects an editor to the holder of a shard. The holder sees a socket; the node that
 // accepted the client's socket sees a `LaneEnd`.
@@ -25,6 +26,11 @@ export interface LaneEnd {
 }
 
 const closeHead = z.object({ code: z.int().min(1_000).max(4_999), reason: z.string() });
+
+/** The bytes that the other node has certainly not read. */
+function unreadOn({ isEnded, queuedBytes }: Channel): number {
+  return isEnded ? 0 : Math.max(0, queuedBytes - REPORT_BYTES);
+}
 
 /** A lane to a shard of this node. `serve` must open its socket at once. */
 export function laneHere(client: LaneClient, serve: (socket: MessageSocket) => void): LaneEnd {
@@ -51,7 +57,7 @@ export function laneHere(client: LaneClient, serve: (socket: MessageSocket) => v
 }
 
 /** A lane to another node. */
-export function laneOn(channel: Channel, client: LaneClient): LaneEnd {
+export function laneOn(channel: Channel, client: LaneClient, memory: SocketMemory): LaneEnd {
   const forward = async (): Promise<void> => {
     for (;;) {
       const { head, bytes = EMPTY_BYTES, isLast } = await channel.next();
@@ -63,8 +69,16 @@ export function laneOn(channel: Channel, client: LaneClient): LaneEnd {
     }
   };
   forward().catch(() => client.close(CLOSE.tryAgainLater, "the node that holds the document was lost: connect again"));
-  return {
+  const socket = memory.counting({
+    open() {},
     send: (bytes) => channel.send({ bytes }),
+    get queuedBytes() {
+      return unreadOn(channel);
+    },
+    close: (code, reason) => client.close(code, reason),
+  });
+  return {
+    send: (bytes) => socket.send(bytes),
     get queuedBytes() {
       return channel.queuedBytes;
     },
@@ -83,7 +97,7 @@ export async function serveLane(channel: Channel, serve: (socket: MessageSocket)
     },
     send: (bytes) => channel.send({ bytes }),
     get queuedBytes() {
-      return channel.queuedBytes;
+      return unreadOn(channel);
     },
     close: (code, reason) => {
       opened.isClosed = true;

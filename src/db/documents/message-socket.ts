@@ -15,10 +15,11 @@ export const UNREAD_BYTES_MAX: number = 32 * 2 ** 20;
 export const CLOSE = { normal: 1000, protocolError: 1002, tooLarge: 1009, tryAgainLater: 1013 } as const;
 
 export const MOVED = "the bucket's home has changed: connect again";
+export const TOO_SLOW = "this client reads too slowly";
 
 /** Sends a message, or closes the connection if the client doesn't read. */
 export function sendBounded(socket: MessageSocket, message: Uint8Array): void {
-  if (socket.queuedBytes > UNREAD_BYTES_MAX) socket.close(CLOSE.tryAgainLater, "this client reads too slowly");
+  if (socket.queuedBytes > UNREAD_BYTES_MAX) socket.close(CLOSE.tryAgainLater, TOO_SLOW);
   else socket.send(message);
 }
 

@@ -13,7 +13,7 @@ import { absenceOf, placeOf, type Read, readOf } from "../records/read.ts";
 import { documentJson, inspectCurrentDocument } from "../shard/document-loader.ts";
 import { etag, matchesView, parseTags, type ViewName } from "../tokens/etag.ts";
 import type { RecordView } from "../values/record-view.ts";
-import { engineAt, storedDocument } from "./stored-document.ts";
+import { engineAt, type StoredDocument, withStoredDocument } from "./stored-document.ts";
 
 // Reads the current or a past version of a document. Its row only names edits, so the document's library assembles the content.
 
@@ -74,7 +74,9 @@ export async function readDocument(
   const key = { bucket: query.bucket, key: query.key };
   context.caller.mustRecord("read", key.bucket, key.key);
   const sessionSeen = await meetSession(local, context, placeOf(local, key));
-  if (query.atMs !== undefined) return readPast(local, key, query.atMs, query.select, sessionSeen);
+  const { atMs } = query;
+  if (atMs !== undefined)
+    return withStoredDocument(local, key, (stored) => readPast(local, key, stored, atMs, query.select, sessionSeen));
   const read = await local.replica.read(key);
   const view = local.recordViewOf(key, read);
   const engine = query.engines?.find((name) => isDocument(read.row, name)) ?? engineAt(read);
@@ -98,11 +100,11 @@ export async function readDocument(
 async function readPast(
   local: LocalShard,
   key: RowKey,
+  stored: StoredDocument | null,
   atMs: number,
   select: DocumentQuery["select"],
   sessionSeen: readonly PartitionSeen[],
 ): Promise<DocumentRead> {
-  const stored = await storedDocument(local, key);
   const parts = !stored || (stored.deletion && stored.deletion.atMs <= atMs) ? [] : asOf(stored.parts, atMs);
   if (!stored || parts.length === 0)
     throw new ProblemError("unknown", `this node knows of no document ${key.bucket}/${key.key} at that time`);

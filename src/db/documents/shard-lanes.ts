@@ -11,6 +11,7 @@ import { serveFollowers } from "../router/followers.ts";
 import type { Router } from "../router/router.ts";
 import { type LaneClient, type LaneEnd, laneHere, laneOn, serveLane } from "./lane-sockets.ts";
 import { CLOSE, untilMoved, whileOpen } from "./message-socket.ts";
+import type { SocketMemory } from "./socket-memory.ts";
 
 // Multiplexes editors' sockets. Rooms and presence are at the holders, so the node that accepts a socket forwards each message over a
 // lane: a virtual socket to a holder of the document's shard.
@@ -50,20 +51,26 @@ export interface Lane extends LaneEnd {
 /** Opens lanes to shards, here or at a holder, and serves the lanes of other nodes. */
 export class ShardLanes {
   readonly router: Router;
+  readonly memory: SocketMemory;
   serveLane: ServeLane | undefined;
   #remoteLanes = 0;
 
-  constructor(router: Router) {
+  constructor(router: Router, memory: SocketMemory) {
     this.router = router;
+    this.memory = memory;
     router.everywhere.placement?.shardRpc.serve(KIND, (held, channel, first) => {
       const request = parseBody(requestSchema, first.head);
-      return serveLane(channel, (socket) => this.#serve(held, request, socket));
+      return serveLane(channel, (socket) => this.#serve(held, request, memory.counting(socket)));
     });
     const { everywhere } = router;
     serveFollowers(everywhere, KIND, (channel, first) => {
       const request = parseBody(requestSchema, first.head);
       return serveLane(channel, (lane) =>
-        this.#serveProtocol(everywhere.hub, request, untilMoved(everywhere, request.bucket, EVERYWHERE, lane)),
+        this.#serveProtocol(
+          everywhere.hub,
+          request,
+          untilMoved(everywhere, request.bucket, EVERYWHERE, memory.counting(lane)),
+        ),
       );
     });
   }
@@ -89,7 +96,7 @@ export class ShardLanes {
     channel.onEnd = () => {
       this.#remoteLanes -= 1;
     };
-    return Object.assign(laneOn(channel, client), { node });
+    return Object.assign(laneOn(channel, client, this.memory), { node });
   }
 
   #serve(held: HeldShard, request: LaneRequest, lane: MessageSocket): void {

@@ -19,8 +19,21 @@ export interface StoredDocument {
   readonly deletion: Deletion | null;
 }
 
-/** Finds a document or what is left of it; null if there is nothing. Rejects with `wrong-type` if the key holds something else. */
-export async function storedDocument(local: LocalShard, key: RowKey): Promise<StoredDocument | null> {
+/** Calls `work` with a document or what is left of it, or with null if there is nothing. Its edits are counted in the node's memory
+ *  meanwhile. Rejects with `wrong-type` if the key holds something else. */
+export function withStoredDocument<T>(
+  local: LocalShard,
+  key: RowKey,
+  work: (stored: StoredDocument | null) => Promise<T>,
+): Promise<T> {
+  return local.documents.memory.reading(
+    () => storedDocument(local, key),
+    (stored) => stored?.parts ?? [],
+    work,
+  );
+}
+
+async function storedDocument(local: LocalShard, key: RowKey): Promise<StoredDocument | null> {
   const { parts, ...read } = await local.replica.documents.read(key);
   const engine = engineAt(read);
   if (engine) return { read, engine, parts: parts.filter((part) => part.engine === engine), deletion: null };

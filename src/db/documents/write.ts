@@ -1,4 +1,4 @@
-import { dotKey, type Row, rowDigest } from "../../../crdt/index.ts";
+import { dotKey, type Part, type Row, rowDigest } from "../../../crdt/index.ts";
 import { InputError } from "../../kernel/assert.ts";
 import { toBase64Url } from "../../kernel/bytes.ts";
 import { ProblemError } from "../../kernel/problem-error.ts";
@@ -76,15 +76,22 @@ export async function replaceText(
 ): Promise<Edited & Merged> {
   const key = { bucket: options.bucket, key: options.key };
   const terms = editTermsOf(local, context, options);
-  const read = await local.replica.documents.read(key);
+  const read = await local.replica.read(key);
   const outcome = await writeDerived(local, context, key, {
     request: [text, field ?? null],
     kind: TEXT_ACKS,
     write: async (named) => {
-      const seen = terms.seen === "blind" ? undefined : partsSeen(read.parts, terms.seen);
-      const change = { text, seen, field, sha256: local.env.sha256 };
       const editor = { ...editorOf(terms), ...named };
-      const result = await putText(local.documents, key, engineAt(read) ?? "yjs", change, editor);
+      const put = (seen?: readonly Part[]): Promise<WriteResult | null> =>
+        putText(local.documents, key, engineAt(read) ?? "yjs", { text, seen, field, sha256: local.env.sha256 }, editor);
+      const { seen } = terms;
+      const result = await (seen === "blind"
+        ? put()
+        : local.documents.memory.reading(
+            () => local.replica.documents.read(key),
+            ({ parts }) => parts,
+            ({ parts }) => put(partsSeen(parts, seen)),
+          ));
       if (result) return result;
       // A request with an idempotency key is stored even if it changed nothing, because the text may differ when the request is retried.
       return named.idempotencyKey

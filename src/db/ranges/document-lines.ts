@@ -5,6 +5,7 @@ import { EMPTY_BYTES } from "../../kernel/bytes.ts";
 import { Unavailable, type WriteResult } from "../../replica/api.ts";
 import type { Editor } from "../../replica/documents/edits.ts";
 import { inspectDocument } from "../../replica/documents/inspect.ts";
+import type { DocumentRead } from "../../replica/read/documents.ts";
 import { sleep } from "../../runtime/async/sleep.ts";
 import type { RowKey } from "../../storage/store.ts";
 import { asWritten } from "../documents/write.ts";
@@ -22,13 +23,26 @@ import { fromBase64, toBase64 } from "../values/values.ts";
 // ignores it. An import merges the document with the existing one, as an edit does.
 
 /** One line, without the line break; null if the document was deleted meanwhile. */
-export async function documentLine(
+export function documentLine(
   local: LocalShard,
   { bucket, key }: RowKey,
+  view: RecordView,
+  expiry: Expiry,
+): Promise<string | null> {
+  return local.documents.memory.reading(
+    () => local.replica.documents.read({ bucket, key }),
+    ({ parts }) => parts,
+    (read) => lineOf(local, { bucket, key }, read, view, expiry),
+  );
+}
+
+async function lineOf(
+  local: LocalShard,
+  { bucket, key }: RowKey,
+  { row, parts }: DocumentRead,
   { conflict }: RecordView,
   expiry: Expiry,
 ): Promise<string | null> {
-  const { row, parts } = await local.replica.documents.read({ bucket, key });
   const shown = documentIn(row);
   if (!shown) return null;
   const { engine } = shown;
@@ -85,7 +99,9 @@ export async function importDocument(local: LocalShard, line: JsonObject, editor
   const { at, engine, update } = documentFrom(local, line);
   for (let attempt = 0; ; attempt++)
     try {
-      const result = await local.documents.use(at, engine, (room) => room.change(async () => update, editor));
+      const result = await local.documents.use(at, engine, (room) =>
+        room.change(async () => update, editor, update.length),
+      );
       return result ?? (await asWritten(local, at));
     } catch (error) {
       if (!(error instanceof Unavailable) || error.slug === "moved" || attempt === RETRIES) throw error;

@@ -63,9 +63,14 @@ export async function inspectCurrentDocument<T>(
     const { row, sessionVector } = await replica.read(key);
     if (isDocument(row, engine)) return { read: { ...read, sessionVector }, found };
   }
-  const { row, parts, sessionVector } = await replica.documents.read(key);
-  if (!isDocument(row, engine)) return null;
-  return { read: { ...read, sessionVector }, found: await inspectDocument(documents, engine, parts, inspect) };
+  return documents.memory.reading(
+    () => replica.documents.read(key),
+    ({ parts }) => parts,
+    async ({ row, parts, sessionVector }) => {
+      if (!isDocument(row, engine)) return null;
+      return { read: { ...read, sessionVector }, found: await inspectDocument(documents, engine, parts, inspect) };
+    },
+  );
 }
 
 /** The document as JSON. Rejects with 406 `too-deep`. */

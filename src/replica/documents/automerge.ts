@@ -11,10 +11,16 @@ import { textEdits } from "./text-diff.ts";
 
 type Doc = A.Doc<Record<string, unknown>>;
 
+/** Estimates of the memory that a document takes, most of it in WebAssembly. A character of a text is one operation. */
+const WEIGHT = { document: 32 * 2 ** 10, operation: 64, change: 300, byte: 2 };
+
 export const automerge: Engine = {
   name: "automerge",
   async open(updates) {
-    return new AutomergeDocument(load(updates));
+    return new AutomergeDocument(
+      load(updates),
+      updates.reduce((sum, { length }) => sum + length, 0),
+    );
   },
   // A saved document followed by changes is a valid file of Automerge, too.
   async merge(updates) {
@@ -55,9 +61,12 @@ class AutomergeDocument implements OpenDocument {
   /** Peers whose edits are refused, with the heads that were last sent to them. Their heads never equal ours, so
    *  without this the protocol would loop forever. */
   readonly #followers = new Map<string, string>();
+  /** The size of the changes so far. */
+  #bytes: number;
 
-  constructor(doc: Doc) {
+  constructor(doc: Doc, bytes: number) {
     this.#doc = doc;
+    this.#bytes = bytes;
   }
 
   async apply(update: Uint8Array): Promise<Uint8Array | null> {
@@ -74,7 +83,9 @@ class AutomergeDocument implements OpenDocument {
     } catch (error) {
       throw new InputError("bad-update", `Automerge refuses this: ${error instanceof Error ? error.message : "?"}`);
     }
-    return concatBytes(bytes);
+    const newChanges = concatBytes(bytes);
+    this.#bytes += newChanges.length;
+    return newChanges;
   }
 
   async has(update: Uint8Array): Promise<boolean> {
@@ -123,6 +134,7 @@ class AutomergeDocument implements OpenDocument {
       throw refused(error);
     }
     const newChanges = A.saveSince(this.#doc, previousHeads);
+    this.#bytes += newChanges.length;
     return newChanges.length === 0 ? null : newChanges;
   }
 
@@ -166,6 +178,11 @@ class AutomergeDocument implements OpenDocument {
   async forget(peer: string): Promise<void> {
     this.#peers.delete(peer);
     this.#followers.delete(peer);
+  }
+
+  heapBytes(): number {
+    const { numOps, numChanges } = A.stats(this.#doc);
+    return WEIGHT.document + WEIGHT.operation * numOps + WEIGHT.change * numChanges + WEIGHT.byte * this.#bytes;
   }
 
   close(): void {

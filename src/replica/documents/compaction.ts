@@ -4,11 +4,13 @@ import { InputError } from "../../kernel/assert.ts";
 import { PeriodicTask } from "../../runtime/async/periodic-task.ts";
 import { nextTurn, sleep } from "../../runtime/async/sleep.ts";
 import type { Clock, Log, Timers } from "../../runtime/env/env.ts";
+import type { MemoryAccount } from "../../runtime/env/memory-account.ts";
 import { finishInTurns } from "../../storage/mutex.ts";
 import type { RowKey } from "../../storage/store.ts";
 import type { ReplicaApi } from "../api.ts";
 import { StoreFailedError, Unavailable } from "../api.ts";
 import { dotsBelowTop, planCompaction } from "./compaction-plan.ts";
+import { documentMemoryOf } from "./document-memory.ts";
 import { updatesOf } from "./engine.ts";
 import type { Engines } from "./engines.ts";
 
@@ -16,6 +18,7 @@ import type { Engines } from "./engines.ts";
 
 export interface DocumentCompactionOptions {
   readonly replica: Pick<ReplicaApi, "documents" | "deletion" | "owners">;
+  readonly account: MemoryAccount;
   readonly clock: Clock;
   readonly timers: Timers;
   readonly log: Log;
@@ -85,9 +88,17 @@ export class DocumentCompaction {
     this.#options.log.warn("documents.not-folded", { ...key, why: error.message });
   }
 
-  async fold(key: RowKey): Promise<void> {
+  fold(key: RowKey): Promise<void> {
+    const { replica, account } = this.#options;
+    return documentMemoryOf(account).reading(
+      () => replica.documents.all(key),
+      (parts) => parts.values(),
+      (parts) => this.#foldParts(key, parts),
+    );
+  }
+
+  async #foldParts(key: RowKey, parts: Map<DotKey, Part>): Promise<void> {
     const { replica, clock, replication, log } = this.#options;
-    const parts = await replica.documents.all(key);
     const { row, sessionVector } = await replica.documents.read(key);
     const live = [...row.cells.values()].filter(({ content }) => content.kind === "document").map(({ dot }) => dot);
     if (live.length > 0 && parts.size < PARTS_MIN) {

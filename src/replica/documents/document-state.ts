@@ -28,24 +28,47 @@ export interface DocumentState {
   lost: string | null;
 }
 
-export async function loadState(disk: DocumentDisk, engine: Engine, key: RowKey): Promise<DocumentState> {
-  const { parts } = await disk.read(key);
-  const edits = new Set(parts.map(({ dot }) => dotKey(dot)));
-  const deletedDoc = await openDeleted(disk, engine, key, edits);
-  const bytes = parts.reduce((sum, { update }) => sum + update.length, 0);
-  const doc = await engine.open(updatesOf(parts), `${key.bucket}/${key.key}`);
-  return { doc, deletedDoc, isNew: edits.size === 0, edits, bytes, lost: null };
+/** The parts of a document on the disk. */
+export interface StoredParts {
+  readonly live: readonly Part[];
+  /** Those that are still stored, although no live edit builds on them. */
+  readonly deleted: readonly Part[];
 }
 
-/** Opens the stored parts that are not among the `live` ones. Returns null if there are none. */
-export async function openDeleted(
+export async function readParts(disk: DocumentDisk, key: RowKey): Promise<StoredParts> {
+  const { parts: live } = await disk.read(key);
+  return { live, deleted: await readDeleted(disk, key, editsIn(live)) };
+}
+
+export async function readDeleted(
   disk: DocumentDisk,
-  engine: Engine,
   key: RowKey,
   live: ReadonlySet<DotKey>,
-): Promise<OpenDocument | null> {
-  const parts = (await disk.remains(key)).filter(({ dot }) => !live.has(dotKey(dot)));
+): Promise<readonly Part[]> {
+  return (await disk.remains(key)).filter(({ dot }) => !live.has(dotKey(dot)));
+}
+
+function editsIn(parts: readonly Part[]): Set<DotKey> {
+  return new Set(parts.map(({ dot }) => dotKey(dot)));
+}
+
+export async function openState(engine: Engine, key: RowKey, { live, deleted }: StoredParts): Promise<DocumentState> {
+  const deletedDoc = await openDeleted(engine, key, deleted);
+  const bytes = live.reduce((sum, { update }) => sum + update.length, 0);
+  const doc = await engine.open(updatesOf(live), `${key.bucket}/${key.key}`);
+  return { doc, deletedDoc, isNew: live.length === 0, edits: editsIn(live), bytes, lost: null };
+}
+
+/** Null if there are no parts. */
+export async function openDeleted(engine: Engine, key: RowKey, parts: readonly Part[]): Promise<OpenDocument | null> {
   return parts.length > 0 ? engine.open(updatesOf(parts), `${key.bucket}/${key.key}`) : null;
+}
+
+/** An entry of `edits`. */
+const EDIT_BYTES = 100;
+
+export function heapBytesOf({ doc, deletedDoc, edits }: DocumentState): number {
+  return doc.heapBytes() + (deletedDoc?.heapBytes() ?? 0) + EDIT_BYTES * edits.size;
 }
 
 export function closeState({ doc, deletedDoc }: DocumentState): void {

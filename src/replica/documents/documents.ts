@@ -2,9 +2,11 @@ import type { Part, Row } from "../../../crdt/index.ts";
 import { documentValue, ENGINES, isDocument } from "../../../crdt/index.ts";
 import { InputError } from "../../kernel/assert.ts";
 import type { Timer, Timers } from "../../runtime/env/env.ts";
+import type { MemoryAccount } from "../../runtime/env/memory-account.ts";
 import type { RowKey } from "../../storage/store.ts";
 import type { Judge, ReplicaApi, ReplicaEvent } from "../api.ts";
 import { StoreFailedError, Unavailable } from "../api.ts";
+import { type DocumentMemory, documentMemoryOf, NoPlaceError } from "./document-memory.ts";
 import type { Engine, EngineName } from "./engine.ts";
 import { type Engines, engineOf } from "./engines.ts";
 import { Room, type RoomHost } from "./room.ts";
@@ -18,10 +20,12 @@ export const UNUSED_TICKS = 10;
 /** How many documents clients may have open for each one that may be in memory: some clients keep open whatever they
  *  touched. An open document takes some hundred bytes. */
 const OPEN_PER_LOADED = 100;
+const TOO_MANY = "this node has reached its limit of open documents";
 
 export interface DocumentsOptions {
   readonly replica: ReplicaApi;
   readonly timers: Timers;
+  readonly account: MemoryAccount;
   /** Where the libraries run; in this thread if absent. */
   readonly engines?: Engines | undefined;
   readonly limits: { readonly documentBytes: number; readonly openDocuments: number };
@@ -29,6 +33,7 @@ export interface DocumentsOptions {
 
 /** The documents that are open at this node. Each has a room; a key has two rooms if it is open with two libraries. */
 export class Documents implements Engines {
+  readonly memory: DocumentMemory;
   readonly #options: DocumentsOptions;
   readonly #rooms = new Map<string, Promise<Room>>();
   readonly #open = new Map<string, Room>();
@@ -43,6 +48,7 @@ export class Documents implements Engines {
 
   constructor(options: DocumentsOptions) {
     this.#options = options;
+    this.memory = documentMemoryOf(options.account);
     this.#stop = options.replica.subscribe((event) => this.#onReplicaEvent(event));
   }
 
@@ -57,7 +63,7 @@ export class Documents implements Engines {
     let opening = this.#rooms.get(id);
     if (!opening) {
       if (this.#rooms.size >= OPEN_PER_LOADED * this.#options.limits.openDocuments && !this.#closeUnused())
-        throw new NoPlaceError();
+        throw new NoPlaceError(TOO_MANY);
       opening = this.engineOf(engine).then((loaded) => Room.open(this.#host(engine), loaded, key));
       this.#rooms.set(id, opening);
       opening.then(
@@ -90,10 +96,10 @@ export class Documents implements Engines {
     }
   }
 
-  /** Marks a room as used. If the memory limit is reached, the least recently used document is evicted. */
+  /** Marks a room as used. At the limit on their number, the least recently used document is evicted. */
   #enter(room: Room): void {
     if (!this.#loaded.delete(room) && this.#loaded.size >= this.#options.limits.openDocuments && !this.#evictOne())
-      throw new NoPlaceError();
+      throw new NoPlaceError(TOO_MANY);
     this.#loaded.set(room, this.#ticks);
   }
 
@@ -128,6 +134,7 @@ export class Documents implements Engines {
     const isOwn = (part: Part): boolean => part.engine === engine;
     return {
       limits,
+      memory: this.memory,
       enter: (room) => this.#enter(room),
       left: (room) => void this.#loaded.delete(room),
       read: async (key) => {
@@ -225,14 +232,6 @@ export class Documents implements Engines {
         () => {},
       );
     this.#rooms.clear();
-  }
-}
-
-/** Thrown if all documents that a node may have in memory are being edited. */
-class NoPlaceError extends Unavailable {
-  override name = "NoPlaceError";
-  constructor() {
-    super("overloaded", "this node has reached its limit of open documents; try again shortly");
   }
 }
 

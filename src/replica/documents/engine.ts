@@ -52,8 +52,8 @@ export interface OpenDocument {
   /** The edit that gives a field this text by changing only the parts that differ. The document itself doesn't change.
    *  Null if the field has that text. Rejects with `no-such-field`, or with `wrong-type` if the field holds no text. */
   rewrite(text: string, options: Rewriting): Promise<Uint8Array | null>;
-  /** About how much heap the document takes for its objects, if it is in this thread. */
-  objectBytes?(): number;
+  /** About how much memory the document takes, in whichever thread it is, as of the last call that has completed. */
+  heapBytes(): number;
   close(): void;
   /** Calls `call` if the document in memory is lost: it must then be opened again from disk. */
   onLost?(call: (reason: string) => void): void;

@@ -61,7 +61,10 @@ export class Hub {
     const id = idOf(key);
     let group = this.#groups.get(id);
     if (!group) {
-      group = { presence: new Presence(), listeners: new Set() };
+      group = {
+        presence: new Presence(this.#options.documents.memory.account.claim("documents")),
+        listeners: new Set(),
+      };
       this.#groups.set(id, group);
       this.#options.replica.hint({ ...key, presence: null });
     }
@@ -88,7 +91,9 @@ export class Hub {
         listeners.delete(listener);
         const gone = presence.leave(editors, nowMs());
         if (gone) broadcast(gone);
-        if (listeners.size === 0 && this.#groups.get(id) === group) this.#groups.delete(id);
+        if (listeners.size > 0) return;
+        presence.clear();
+        if (this.#groups.get(id) === group) this.#groups.delete(id);
       },
     };
   }

@@ -7,10 +7,8 @@ import type { Engine, OpenDocument, Rewriting } from "./engine.ts";
 export const LARGE_BYTES = 128 * 2 ** 10;
 /** The most updates that are merged in this thread. */
 const LOCAL_UPDATES_MAX = 256;
-/** The most heap for one byte of an item's content, such as a list of empty objects. */
-const HEAP_PER_BYTE = 32;
 
-/** The heap that the documents in this thread take together. Small documents can be heavy: 127 KiB of subdocuments take 42 MB. */
+/** The heap that the documents in this thread take together. It only decides where a document runs, and limits nothing. */
 export interface LocalHeap {
   readonly bytesMax: number;
   bytes: number;
@@ -60,7 +58,7 @@ class MovableDocument implements OpenDocument {
   }
 
   #weigh(): void {
-    const bytes = this.#move ? HEAP_PER_BYTE * this.#bytes + (this.#doc.objectBytes?.() ?? 0) : 0;
+    const bytes = this.#move ? this.#doc.heapBytes() : 0;
     this.#heap.bytes += bytes - this.#heapBytes;
     this.#heapBytes = bytes;
   }
@@ -123,6 +121,10 @@ class MovableDocument implements OpenDocument {
   async rewrite(text: string, options: Rewriting): Promise<Uint8Array | null> {
     await this.#moveFor(text);
     return this.#doc.rewrite(text, options);
+  }
+
+  heapBytes(): number {
+    return this.#doc.heapBytes();
   }
 
   close(): void {

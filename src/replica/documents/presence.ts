@@ -1,6 +1,7 @@
 import { createDecoder, hasContent, readVarString, readVarUint } from "lib0/decoding";
 import { createEncoder, toUint8Array, writeVarString, writeVarUint } from "lib0/encoding";
 import { InputError } from "../../kernel/assert.ts";
+import type { MemoryClaim } from "../../runtime/env/memory-account.ts";
 
 // Presence (awareness) of editors: ephemeral state, merged by last writer wins.
 
@@ -11,6 +12,8 @@ export const STATE_CHARACTERS_MAX = 16_384;
 /** Clients send their state every 15 s, and forget others after 30 s. This node does the same. */
 const FORGET_AFTER_MS = 30_000;
 const GONE = "null";
+/** What a state takes besides its characters. */
+const STATE_BYTES = 150;
 
 type EditorState = readonly [editor: number, clock: number, json: string];
 
@@ -25,6 +28,12 @@ interface State {
  *  state with the highest clock wins. Presence is only passed between editors, and is never stored. */
 export class Presence {
   readonly #states = new Map<number, State>();
+  readonly #claim: MemoryClaim;
+
+  /** @param claim counts the states. One that doesn't fit is passed on, but is not remembered */
+  constructor(claim: MemoryClaim) {
+    this.#claim = claim;
+  }
 
   /** Merges the states that an editor or another node sends, except those above the limits. Returns the accepted states
    *  as an update, and their editors. Throws InputError `bad-message`. */
@@ -38,7 +47,8 @@ export class Presence {
         if (known.clock === clock) this.#states.set(editor, { ...known, receivedMs: nowMs });
         continue;
       }
-      this.#states.set(editor, { clock, json, receivedMs: nowMs });
+      if (this.#claim.tryResize(this.#claim.bytes - (known ? weigh(known.json) : 0) + weigh(json)))
+        this.#states.set(editor, { clock, json, receivedMs: nowMs });
     }
     return {
       editors: accepted.map(([editor]) => editor),
@@ -47,8 +57,11 @@ export class Presence {
   }
 
   #expire(nowMs: number): void {
-    for (const [editor, { receivedMs }] of this.#states)
-      if (nowMs - receivedMs > FORGET_AFTER_MS) this.#states.delete(editor);
+    for (const [editor, { json, receivedMs }] of this.#states) {
+      if (nowMs - receivedMs <= FORGET_AFTER_MS) continue;
+      this.#states.delete(editor);
+      this.#claim.resize(this.#claim.bytes - weigh(json));
+    }
   }
 
   /** The states of all editors that are present; null if there are none. */
@@ -70,6 +83,16 @@ export class Presence {
     this.take(update, nowMs);
     return update;
   }
+
+  /** Forgets all states, and releases their memory. */
+  clear(): void {
+    this.#states.clear();
+    this.#claim.release();
+  }
+}
+
+function weigh(json: string): number {
+  return STATE_BYTES + 2 * json.length;
 }
 
 /** Stops reading when it has as many states as can be shown. An update may have millions. */

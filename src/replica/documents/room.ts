@@ -1,17 +1,22 @@
 import type { Part, Row } from "../../../crdt/index.ts";
 import { dotKey, isDocument } from "../../../crdt/index.ts";
 import { InputError } from "../../kernel/assert.ts";
+import type { MemoryClaim } from "../../runtime/env/memory-account.ts";
 import { Mutex } from "../../storage/mutex.ts";
 import type { RowKey } from "../../storage/store.ts";
 import type { WriteResult } from "../api.ts";
+import type { DocumentMemory } from "./document-memory.ts";
 import {
   checkSize,
   closeState,
   type DocumentDisk,
   type DocumentState,
+  heapBytesOf,
   isBeyond,
-  loadState,
   openDeleted,
+  openState,
+  readDeleted,
+  readParts,
   revive,
   syncTarget,
 } from "./document-state.ts";
@@ -30,6 +35,7 @@ import { type Engine, isComplete, isNoBase, type OpenDocument, updatesOf } from 
 
 export interface RoomHost extends DocumentDisk {
   readonly limits: { readonly documentBytes: number };
+  readonly memory: DocumentMemory;
   write(request: EditRequest): Promise<WriteResult>;
   /** Called before each use of a room's memory. Throws Unavailable if the node can't load another document. */
   enter(room: Room): void;
@@ -62,6 +68,8 @@ export class Room {
   #last: EditBatch<Viewer> | null = null;
   #closed: string | null = null;
   #writing = 0;
+  /** The jobs that have the lock or wait for it. */
+  #jobs = 0;
   /** True if repair has stored parts since the room last read the disk for that reason. One read serves many parts. */
   #hasRepairedParts = false;
 
@@ -90,6 +98,11 @@ export class Room {
     return this.#writing === 0;
   }
 
+  /** True if nothing uses the document's memory now. */
+  get isIdle(): boolean {
+    return this.isQuiet && this.#jobs === 0;
+  }
+
   /** True if the document is in memory. */
   get isLoaded(): boolean {
     return this.#memory?.lost === null;
@@ -102,8 +115,21 @@ export class Room {
 
   // ---- memory
 
+  /** Runs a job under the lock, and then counts what the document takes. */
+  #locked<T>(job: () => Promise<T>): Promise<T> {
+    this.#jobs += 1;
+    return this.#lock.run(async () => {
+      try {
+        return await job();
+      } finally {
+        this.#jobs -= 1;
+        if (this.#memory?.lost === null) this.#host.memory.weigh(this, heapBytesOf(this.#memory));
+      }
+    });
+  }
+
   #withMemory<T>(run: (memory: DocumentState) => Promise<T>): Promise<T> {
-    return this.#lock.run(() => this.#load().then(run));
+    return this.#locked(() => this.#load().then(run));
   }
 
   async #load(): Promise<DocumentState> {
@@ -112,7 +138,7 @@ export class Room {
     this.#host.enter(this);
     if (this.#memory) return this.#memory;
     try {
-      const memory = await loadState(this.#host, this.engine, this.key);
+      const memory = await this.#open();
       this.#memory = memory;
       this.#watch(memory, memory.doc);
       if (memory.deletedDoc) this.#watch(memory, memory.deletedDoc);
@@ -123,6 +149,18 @@ export class Room {
       this.#drop();
       throw error;
     }
+  }
+
+  #open(): Promise<DocumentState> {
+    const { memory } = this.#host;
+    return memory.loading(
+      () => readParts(this.#host, this.key),
+      ({ live, deleted }) => [...live, ...deleted],
+      async (parts) => {
+        memory.admit(this, [...parts.live, ...parts.deleted]);
+        return openState(this.engine, this.key, parts);
+      },
+    );
   }
 
   #checkOpen(): void {
@@ -144,6 +182,7 @@ export class Room {
     if (this.#memory) closeState(this.#memory);
     this.#memory = null;
     this.#last = null; // it refers to that memory, too
+    this.#host.memory.release(this);
     this.#host.left(this);
   }
 
@@ -158,7 +197,7 @@ export class Room {
   /** Takes the document out of memory once no edit is being written. Viewers stay, and still get the edits of
    *  others. */
   unload(): Promise<void> {
-    return this.#lock.run(async () => {
+    return this.#locked(async () => {
       const doc = this.#memory?.lost === null ? this.#memory.doc : null;
       // If the library's thread has ended, the old summary stays, and viewers later get somewhat more than they are
       // missing.
@@ -207,13 +246,13 @@ export class Room {
   /** Makes an edit. Resolves when the edit is durable at this node, or with null if it brings nothing new. Rejects with
    *  `no-base` if the client must first send the edits on which this one builds. */
   edit(update: Uint8Array, editor: Editor, from: Viewer | null = null): Promise<WriteResult | null> {
-    return this.#runEdit((memory) => this.#applyEdit(memory, update, editor, from));
+    return this.#runEdit(update.length, (memory) => this.#applyEdit(memory, update, editor, from));
   }
 
   /** Like `edit`, for clients that use the library's own protocol: their messages may contain edits. A deleted document
    *  responds to them as if it still existed, until somebody edits it. */
   exchange(peer: string, message: Uint8Array, editor: Editor, from: Viewer): Promise<WriteResult | null> {
-    return this.#runEdit(async (memory) => {
+    return this.#runEdit(message.length, async (memory) => {
       await checkSize(memory, message, this.#host.limits.documentBytes);
       const deletedDoc = memory.isNew ? memory.deletedDoc : null;
       const newEdits = (await syncTarget(memory).receive?.(peer, message)) ?? null;
@@ -238,7 +277,7 @@ export class Room {
   }
 
   forget(peer: string): Promise<void> {
-    return this.#lock.run(async () => {
+    return this.#locked(async () => {
       if (this.#memory?.lost === null) await syncTarget(this.#memory).forget?.(peer);
     });
   }
@@ -248,9 +287,14 @@ export class Room {
     return this.#withMemory(async ({ isNew }) => !isNew);
   }
 
-  async #runEdit(apply: (memory: DocumentState) => Promise<EditBatch<Viewer> | null>): Promise<WriteResult | null> {
+  async #runEdit(
+    editBytes: number,
+    apply: (memory: DocumentState) => Promise<EditBatch<Viewer> | null>,
+  ): Promise<WriteResult | null> {
+    let claim: MemoryClaim | undefined;
     this.#writing += 1;
     try {
+      claim = this.#host.memory.forEdit(editBytes);
       const [memory, batch] = await this.#withMemory(async (now) => {
         return [now, await apply(now)] as const;
       });
@@ -260,13 +304,19 @@ export class Room {
       return null;
     } finally {
       this.#writing -= 1;
+      claim?.release();
     }
   }
 
   /** Makes an edit from the present document: `make` returns it, or null if nothing has to change. Such an edit may
-   *  contain text that was deleted before, because it doesn't come from an editor that stayed open. */
-  change(make: (doc: OpenDocument) => Promise<Uint8Array | null>, editor: Editor): Promise<WriteResult | null> {
-    return this.#runEdit(async (memory) => {
+   *  contain text that was deleted before, because it doesn't come from an editor that stayed open.
+   *  @param editBytes about how large the edit may be */
+  change(
+    make: (doc: OpenDocument) => Promise<Uint8Array | null>,
+    editor: Editor,
+    editBytes: number,
+  ): Promise<WriteResult | null> {
+    return this.#runEdit(editBytes, async (memory) => {
       const update = await make(memory.doc);
       if (!update) return null;
       await checkSize(memory, update, this.#host.limits.documentBytes);
@@ -357,7 +407,7 @@ export class Room {
     } catch (error) {
       if (!(error instanceof GoneError)) throw error;
       // The document was deleted by somebody who hadn't seen this edit, so the edit restores the entire document.
-      const fullState = await this.#lock.run(() => revive(memory));
+      const fullState = await this.#locked(() => revive(memory));
       if (fullState) await this.#host.write(requestOf(this, fullState, REVIVER));
       return this.#host.write(requestOf(this, update, editor));
     }
@@ -368,7 +418,10 @@ export class Room {
   /** Applies an edit that is on this node's disk. Most of this node's own edits have already passed through the
    *  room. */
   receive(part: Received, isOwn: boolean): Promise<void> {
-    return this.#lock.run(async () => {
+    const claim = this.#host.memory.account.claim("documents");
+    claim.resize(part.update.length);
+    return this.#locked(async () => {
+      claim.release();
       if (this.#closed !== null) return;
       // If the document is not in memory, its viewers get this edit when it is loaded again.
       if (!this.isLoaded) return void (isOwn || this.#viewers.size === 0 || (await this.#load()));
@@ -394,7 +447,7 @@ export class Room {
   /** Repair has stored a part. Peers also keep deleted parts, so the room shows only what the row leads to. */
   repaired(): Promise<void> {
     this.#hasRepairedParts = true;
-    return this.#lock.run(async () => {
+    return this.#locked(async () => {
       if (this.#closed !== null || !this.#hasRepairedParts) return;
       this.#hasRepairedParts = false;
       if (!this.isLoaded) return void (this.#viewers.size === 0 || (await this.#load()));
@@ -403,26 +456,34 @@ export class Room {
       if (newEdits) for (const viewer of this.#viewers) viewer.onUpdate(newEdits);
       if (memory.deletedDoc) return;
       // A later edit may extend a deleted part. `#show` looks for that only while there is a deleted document.
-      memory.deletedDoc = await openDeleted(this.#host, this.engine, this.key, memory.edits);
+      memory.deletedDoc = await this.#host.memory.loading(
+        () => readDeleted(this.#host, this.key, memory.edits),
+        (parts) => parts,
+        (parts) => openDeleted(this.engine, this.key, parts),
+      );
       if (memory.deletedDoc) this.#watch(memory, memory.deletedDoc);
     });
   }
 
   /** Applies all live parts on the disk. Some may be missing in memory: for example, the document was deleted here and
    *  kept elsewhere. */
-  async #reload(memory: DocumentState): Promise<Uint8Array | null> {
-    const { doc, edits } = memory;
-    const { parts } = await this.#host.read(this.key);
-    if (parts.length === 0) return null;
-    memory.isNew = false;
-    for (const { dot } of parts) edits.add(dotKey(dot));
-    return doc.apply(await this.engine.merge(updatesOf(parts)));
+  #reload(memory: DocumentState): Promise<Uint8Array | null> {
+    return this.#host.memory.loading(
+      () => this.#host.read(this.key),
+      ({ parts }) => parts,
+      async ({ parts }) => {
+        if (parts.length === 0) return null;
+        memory.isNew = false;
+        for (const { dot } of parts) memory.edits.add(dotKey(dot));
+        return memory.doc.apply(await this.engine.merge(updatesOf(parts)));
+      },
+    );
   }
 
   /** The row has no document any more. Clients keep their content until somebody edits the document or opens it
    *  again. */
   deleted(): Promise<void> {
-    return this.#lock.run(async () => {
+    return this.#locked(async () => {
       const memory = this.#memory;
       if (memory?.lost !== null || memory.isNew) return;
       memory.isNew = true;
@@ -438,13 +499,17 @@ export class Room {
   /** A deletion removed some edits, but not those that it had not seen. Editors must reopen what remains of the
    *  document. */
   thinnedOut(): Promise<void> {
-    return this.#lock.run(async () => {
+    return this.#locked(async () => {
       if (this.#closed !== null) return;
       const fullState = this.#memory?.lost === null ? await this.#memory.doc.encode() : null;
       this.close("part of it was deleted");
       await this.#writes.run(async () => {});
       // An edit that was being written meanwhile may build on deleted ones. Then the whole document is kept.
-      const isIntact = await isComplete(this.engine, (await this.#host.read(this.key)).parts);
+      const isIntact = await this.#host.memory.loading(
+        () => this.#host.read(this.key),
+        ({ parts }) => parts,
+        ({ parts }) => isComplete(this.engine, parts),
+      );
       if (fullState && !isIntact) await this.#host.write(requestOf(this, fullState, REVIVER));
     });
   }

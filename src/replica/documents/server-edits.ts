@@ -31,7 +31,7 @@ export async function putText(
   const rewrite = (doc: OpenDocument): Promise<Uint8Array | null> => doc.rewrite(text, options);
   const update = seen && (await inspectDocument(documents, engine, seen, rewrite));
   return documents.use(key, engine, (room) =>
-    room.change(async (doc) => (seen ? (update ?? null) : rewrite(doc)), editor),
+    room.change(async (doc) => (seen ? (update ?? null) : rewrite(doc)), editor, text.length),
   );
 }
 

@@ -5,6 +5,7 @@ import type { Sha256 } from "../../kernel/hashing.ts";
 import type { Engine, OpenDocument, PastEdit, Rewriting } from "./engine.ts";
 import { editOf, nameAuthor } from "./yjs-author.ts";
 import { fieldOf, jsonOf, rewriteText, textOf } from "./yjs-fields.ts";
+import { YjsWeight } from "./yjs-weight.ts";
 
 // The document engine for Yjs: an adapter from that library to the interface in engine.ts, with limits on what an
 // update may do. Selective undo replays the document's history.
@@ -18,9 +19,6 @@ const STEP_MAX = 2 ** 26;
 /** How deep types may nest. Some thousand levels overflow the stack of whoever deletes the outermost one, here and in
  *  browsers. */
 export const DEPTH_MAX = 500;
-/** The heap that an item with a nested type takes, and a subdocument in addition. An update spends 5 to 7 bytes on either. */
-const ITEM_BYTES = 600;
-const SUBDOCUMENT_BYTES = 2_000;
 
 export const yjs: Engine = {
   name: "yjs",
@@ -63,20 +61,23 @@ function load(updates: readonly Uint8Array[]): Y.Doc {
 
 class YjsDocument implements OpenDocument {
   readonly #doc: Y.Doc;
+  readonly #weight: YjsWeight;
   #newUpdates: Uint8Array[] = [];
   /** An upper limit for how deep the document's types nest. Null: not counted yet. */
   #depth: number | null = null;
 
   constructor(doc: Y.Doc) {
     this.#doc = doc;
+    this.#weight = new YjsWeight(doc);
     doc.on("update", (update: Uint8Array) => this.#newUpdates.push(update));
   }
 
   async apply(update: Uint8Array): Promise<Uint8Array | null> {
-    const { types } = checkUpdate(this.#doc, update);
+    const { items, types } = checkUpdate(this.#doc, update);
     if (types > 0) this.#checkDepth(update, types);
     this.#newUpdates = [];
     Y.applyUpdate(this.#doc, update);
+    this.#weight.applied(update, items);
     const newUpdates = this.#newUpdates;
     this.#newUpdates = [];
     return newUpdates.length === 0 ? null : mergeAll(newUpdates);
@@ -131,10 +132,8 @@ class YjsDocument implements OpenDocument {
     return rewriteText(load([Y.encodeStateAsUpdate(this.#doc)]), text, options);
   }
 
-  objectBytes(): number {
-    let items = 0;
-    for (const { length } of this.#doc.store.clients.values()) items += length;
-    return ITEM_BYTES * items + SUBDOCUMENT_BYTES * this.#doc.subdocs.size;
+  heapBytes(): number {
+    return this.#weight.bytes;
   }
 
   close(): void {
@@ -157,7 +156,7 @@ function ofKnownAuthors(doc: Y.Doc, summary: Uint8Array): Uint8Array {
 
 /** Checks that an update can be applied at once. Throws `bad-update` or `no-base`. Otherwise Yjs would keep it in the
  *  document as pending, sometimes for ever. */
-function checkUpdate(doc: Y.Doc, update: Uint8Array): { readonly types: number } {
+function checkUpdate(doc: Y.Doc, update: Uint8Array): { readonly items: number; readonly types: number } {
   const { structs, ds } = decode(update);
   let types = 0;
   const known = new Map<number, number>();
@@ -178,7 +177,7 @@ function checkUpdate(doc: Y.Doc, update: Uint8Array): { readonly types: number }
   for (const { client, clock } of needed) if (clock >= clockOf(client)) throw noBase();
   for (const [client, deleted] of ds.clients)
     for (const { clock, len } of deleted) if (clock + len > clockOf(client)) throw noBase();
-  return { types };
+  return { items: structs.length, types };
 }
 
 /** How deep the document's types nest; 0 if its fields hold only text. */

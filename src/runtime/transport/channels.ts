@@ -10,6 +10,8 @@ import { type Link, LinkError } from "./link.ts";
 
 /** Unread bytes of a channel at which its sender waits. More: faster over long distances; less: less memory for slow readers. */
 const WINDOW_BYTES = 2 ** 19;
+/** The other side reports what it has read in steps of this size. */
+export const REPORT_BYTES: number = WINDOW_BYTES / 4;
 /** The longest part of a message in one frame. Other channels can send between two parts. */
 const PART_BYTES = 2 ** 17;
 /** Unread bytes at which a channel is closed, because its sender ignores flow control. One message may be this long. */
@@ -156,7 +158,7 @@ export class Channel {
     this.#unreadBytes -= size;
     this.#readBytes += size;
     this.#reportUnread();
-    if (this.#readBytes >= WINDOW_BYTES / 4 && !this.#end) {
+    if (this.#readBytes >= REPORT_BYTES && !this.#end) {
       this.#write({ read: this.#readBytes });
       this.#readBytes = 0;
     }

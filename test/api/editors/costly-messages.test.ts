@@ -10,6 +10,7 @@ import { LARGE_BYTES, withOffload } from "../../../src/replica/documents/offload
 import { yjs } from "../../../src/replica/documents/yjs.ts";
 import type { MessageSocket } from "../../../src/runtime/env/env.ts";
 import { sha256 } from "../../../src/runtime/env/real/env.ts";
+import { socketMemory } from "./socket-memory.ts";
 
 // The limits on editors' messages that one message of test/e2e/costliest-input doesn't reach.
 
@@ -34,7 +35,7 @@ class FakeSocket implements MessageSocket {
 
 it("empty messages count towards what may wait", () => {
   const socket = new FakeSocket();
-  inOrder(socket, { take: () => new Promise(() => {}), failed() {}, end() {} });
+  inOrder(socket, socketMemory(), { take: () => new Promise(() => {}), failed() {}, end() {} });
   for (let count = 0; count < 140_000 && !socket.closed; count++) socket.receive(new Uint8Array(0));
   expect(socket.closed).toBe("wait for answers");
 });
@@ -42,7 +43,7 @@ it("empty messages count towards what may wait", () => {
 it("Hocuspocus denies a document to a session with a very long id", async () => {
   const [socket, out] = [new FakeSocket(), createEncoder()];
   const options = { keyOf: (key: string) => ({ bucket: "b", key }) } as HocuspocusOptions;
-  serveHocuspocus({ mayOpenAfter() {} } as unknown as Hub, options, socket);
+  serveHocuspocus({ mayOpenAfter() {} } as unknown as Hub, options, socket, socketMemory());
   writeVarString(out, `name\0${"s".repeat(1_025)}`);
   for (const number of [2, 0]) writeVarUint(out, number);
   socket.receive(toUint8Array(out));
@@ -64,7 +65,13 @@ it.each<[string, (doc: OpenDocument, length: number) => Promise<unknown>]>([
   ["a text", (doc, length) => doc.rewrite("t".repeat(length), { sha256: (bytes) => bytes })],
 ])("%s that is large goes to the worker thread, even if the document is small", async (_, send) => {
   const engine = (name: string): Engine => {
-    const doc = { has: async () => name, rewrite: async () => name, encode: async () => null, close() {} };
+    const doc = {
+      has: async () => name,
+      rewrite: async () => name,
+      encode: async () => null,
+      heapBytes: () => 0,
+      close() {},
+    };
     return { open: async () => doc } as unknown as Engine;
   };
   const doc = await withOffload(engine("main"), engine("worker"), {
@@ -75,13 +82,13 @@ it.each<[string, (doc: OpenDocument, length: number) => Promise<unknown>]>([
 });
 
 it("documents give their heap back when they are closed, or move because the heap is full", async () => {
-  const heap = { bytes: 0, bytesMax: 10_000 };
+  const heap = { bytes: 0, bytesMax: 20_000 };
   const engine = withOffload(yjs, yjs, heap);
   const [closed, moved] = [await engine.open([]), await engine.open([])];
   await closed.rewrite("text", { sha256 }).then((update) => update && closed.apply(update));
   expect(heap.bytes).toBeGreaterThan(0);
   closed.close();
-  for (const text of ["a".repeat(1_000), "b"]) {
+  for (const text of ["a".repeat(10_000), "b"]) {
     expect(heap.bytes > heap.bytesMax).toBe(text === "b");
     await moved.rewrite(text, { sha256 }).then((update) => update && moved.apply(update));
   }

@@ -4,6 +4,7 @@ import { serveHocuspocus } from "../../../src/api/editors/hocuspocus.ts";
 import { Hub } from "../../../src/replica/documents/hub.ts";
 import type { MessageSocket } from "../../../src/runtime/env/env.ts";
 import { makeNode } from "../http/harness.ts";
+import { socketMemory } from "./socket-memory.ts";
 
 test("one connection may open so many documents, and the next is denied alone", async () => {
   const { deps, replica, env } = makeNode();
@@ -23,7 +24,7 @@ test("one connection may open so many documents, and the next is denied alone", 
     keyOf: (key: string) => ({ bucket: "notes", key }),
     authorize: () => ({ editor: { author: "ann" }, mayWrite: true }),
   };
-  serveHocuspocus(hub, options, socket);
+  serveHocuspocus(hub, options, socket, socketMemory());
   for (const name of ["a", "b", "c"]) {
     const out = createEncoder();
     writeVarString(out, name);

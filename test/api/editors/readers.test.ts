@@ -4,6 +4,7 @@ import { expect, test } from "vitest";
 import { serveAutomergeRepo } from "../../../src/api/editors/automerge-repo.ts";
 import type { MessageSocket } from "../../../src/runtime/env/env.ts";
 import { makeNode, type Node } from "../http/harness.ts";
+import { socketMemory } from "./socket-memory.ts";
 
 type Doc = A.Doc<{ text: string }>;
 
@@ -31,7 +32,12 @@ class Client {
       },
     };
     const caller = { editor: { author: "ann" }, mayWrite };
-    serveAutomergeRepo(deps.hub, { peerId: "node", storageId: "disk", keyOf: () => KEY, caller }, socket);
+    serveAutomergeRepo(
+      deps.hub,
+      { peerId: "node", storageId: "disk", keyOf: () => KEY, caller },
+      socket,
+      socketMemory(),
+    );
     this.#say(encode({ type: "join", senderId: "me", supportedProtocolVersions: ["1"] }));
     this.sync();
   }

@@ -158,7 +158,12 @@ export function nodeWithoutHome(index: number, options: NodeOptions): Node {
   const memberListeners = new Set<(member: MemberView, change: MemberChange) => void>();
   const gossip = new Map<string, MemberView["state"]>();
   let rules: ReturnType<NonNullable<HttpDeps["network"]>["rules"]> = { cut: [], delayMs: {}, lossPercent: 0 };
-  const documents = new Documents({ replica, timers: test.env.timers, limits: config.limits });
+  const documents = new Documents({
+    replica,
+    timers: test.env.timers,
+    account: test.env.account,
+    limits: config.limits,
+  });
   const others: Node["others"] = {
     reports: new Map(),
     followers: { isLinkedHere: () => false, linkedNode: async () => null },

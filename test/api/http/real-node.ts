@@ -76,7 +76,7 @@ export async function realNode(
   const replica = await open(store);
   const shards = await Promise.all(Array.from({ length: home.shards }, () => open(openMemoryStore())));
   node.advance(ALONE_MS);
-  const documents = new Documents({ replica, timers: env.timers, limits: node.config.limits });
+  const documents = new Documents({ replica, timers: env.timers, account: env.account, limits: node.config.limits });
   const deps = { ...node.deps, replica, documents, env };
   const app = home.shards > 0 ? outsideOf(deps, node.plane, shards)[home.holds ? "holder" : "app"] : openApp(deps);
   const { advance, plane } = node;

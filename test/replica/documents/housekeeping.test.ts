@@ -17,7 +17,7 @@ describe("parts of documents", () => {
       await cluster.startAll();
       const { node, replica } = cluster.members.get("eu") as NonNullable<ReturnType<typeof cluster.members.get>>;
       const limits = { documentBytes: 8 * MIB, openDocuments: 9 };
-      const documents = new Documents({ replica, timers: node.env.timers, limits });
+      const documents = new Documents({ replica, timers: node.env.timers, account: node.env.account, limits });
       const room = await documents.open(KEY, "yjs");
       const doc = new Y.Doc();
       doc.on("update", (update: Uint8Array) => void room.edit(update, { author: "ann" }));
@@ -48,9 +48,10 @@ describe("parts of documents", () => {
       await cluster.startAll();
       const at = (name: string, historyMs: number): DocumentCompaction => {
         const { node, replica } = cluster.members.get(name) as NonNullable<ReturnType<typeof cluster.members.get>>;
-        const { clock, timers, log } = node.env;
+        const { account, clock, timers, log } = node.env;
         return new DocumentCompaction({
           replica,
+          account,
           clock,
           timers,
           log,
@@ -60,7 +61,7 @@ describe("parts of documents", () => {
       };
       const { node, replica } = cluster.members.get("eu") as NonNullable<ReturnType<typeof cluster.members.get>>;
       const limits = { documentBytes: 8 * MIB, openDocuments: 9 };
-      const documents = new Documents({ replica, timers: node.env.timers, limits });
+      const documents = new Documents({ replica, timers: node.env.timers, account: node.env.account, limits });
       const room = await documents.open(KEY, "yjs");
       const doc = new Y.Doc();
       const type = async (text: string, author: string, reason?: string): Promise<void> => {

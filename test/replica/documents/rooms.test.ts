@@ -67,7 +67,10 @@ describe("documents of Yjs in three regions", () => {
     await cluster.kernel.run(async () => {
       await cluster.startAll();
       for (const [name, { node, replica }] of cluster.members) {
-        services.set(name, new Documents({ replica, timers: node.env.timers, limits: LIMITS }));
+        services.set(
+          name,
+          new Documents({ replica, timers: node.env.timers, account: node.env.account, limits: LIMITS }),
+        );
       }
       await body();
     });
@@ -171,7 +174,7 @@ describe("documents of Yjs in three regions", () => {
       await (await new Client().connect(at("ap"))).type("new");
       await cluster.converged();
       const { node, replica } = cluster.members.get("ap") as Member;
-      const again = new Documents({ replica, timers: node.env.timers, limits: LIMITS });
+      const again = new Documents({ replica, timers: node.env.timers, account: node.env.account, limits: LIMITS });
       await idle.connect(again);
       expect((await new Client().connect(again)).text).toBe("new");
     }));

@@ -75,6 +75,7 @@ test.each([
         const documents = new Documents({
           replica,
           timers: node.env.timers,
+          account: node.env.account,
           limits: deps.config.limits,
         });
         const hub = new Hub({ documents, replica, clock: node.env.clock });

@@ -111,7 +111,7 @@ export function makeSockets(api: Api, guard: HostGuard, streams: ReturnType<type
         return (socket) =>
           editors.hocuspocus(
             options,
-            afterChecks(rights.over(socket), (message) => access.check(tokenIn(message))),
+            afterChecks(rights.over(socket), api.db.documents.sockets, (message) => access.check(tokenIn(message))),
           );
       }
       const { bucket } = targetOf(call, AUTOMERGE);

@@ -24,11 +24,11 @@ export interface EditingParts {
 }
 
 export function openEditing({ config, env, replica, engines }: EditingParts, closers: Closer[]): Editing {
-  const { timers, clock, log } = env;
+  const { account, timers, clock, log } = env;
   const { limits, replication } = config;
-  const documents = new Documents({ engines, replica, timers, limits });
+  const documents = new Documents({ engines, replica, timers, account, limits });
   const hub = new Hub({ documents, replica, clock });
-  const compaction = new DocumentCompaction({ replica, clock, timers, log, replication, engines: documents });
+  const compaction = new DocumentCompaction({ replica, account, clock, timers, log, replication, engines: documents });
   closers.push(() => {
     compaction.stop();
     hub.stop();

@@ -20,9 +20,9 @@ export type Job =
 export type EngineMethod =
   "apply" | "has" | "encode" | "summary" | "json" | "text" | "follow" | "receive" | "next" | "forget";
 
-/** `slug` is that of an InputError; null for other errors. */
+/** `slug` is that of an InputError; null for other errors. `heapBytes` is that of the job's document, if it has one. */
 export type EngineReply =
-  | { readonly id: number; readonly ok: true; readonly value: unknown }
+  | { readonly id: number; readonly ok: true; readonly value: unknown; readonly heapBytes: number }
   | { readonly id: number; readonly ok: false; readonly slug: string | null; readonly message: string };
 
 const port = present(parentPort, "this file runs in a thread");
@@ -49,14 +49,14 @@ function callMethod(doc: OpenDocument, what: EngineMethod, args: readonly unknow
 }
 
 port.on("message", ({ id, job }: { readonly id: number; readonly job: Job }) => {
-  run(job).then(
-    (value = null) => port.postMessage({ id, ok: true, value } satisfies EngineReply),
-    (error: unknown) => {
+  const heapBytes = (): number => ("doc" in job && documents.get(job.doc)?.heapBytes()) || 0;
+  run(job)
+    .then((value = null) => port.postMessage({ id, ok: true, value, heapBytes: heapBytes() } satisfies EngineReply))
+    .catch((error: unknown) => {
       const slug = error instanceof InputError ? error.slug : null;
       const message = error instanceof Error ? error.message : String(error);
       port.postMessage({ id, ok: false, slug, message } satisfies EngineReply);
-    },
-  );
+    });
 });
 
 releaseMemoryWhenQuiet();

@@ -3,7 +3,7 @@ import type { Env } from "../../../runtime/env/env.ts";
 import type { Engine, EngineName, OpenDocument } from "../engine.ts";
 import { type Engines, engineOf } from "../engines.ts";
 import { type LocalHeap, withOffload } from "../offload.ts";
-import type { EngineMethod } from "./engines.worker.ts";
+import type { EngineMethod, Job } from "./engines.worker.ts";
 import { Thread, type ThreadLimits } from "./thread.ts";
 
 // A pool of worker threads that isolates the document engines from the node's memory and event loop.
@@ -63,15 +63,15 @@ export class EngineThreadPool implements Engines {
   }
 
   #engine(name: EngineName): Engine {
-    const call = <T>(job: Parameters<Thread["call"]>[1]): Promise<T> =>
-      this.#threadOf(NO_DOCUMENT).call(NO_DOCUMENT, job) as Promise<T>;
+    const call = async <T>(job: Job): Promise<T> =>
+      (await this.#threadOf(NO_DOCUMENT).call(NO_DOCUMENT, job)).value as T;
     return {
       name,
       open: async (updates, key = NO_DOCUMENT) => {
         const thread = this.#threadOf(key);
         const doc = ++this.#lastDoc;
-        await thread.call(key, { do: "open", engine: name, doc, updates });
-        return new RemoteDocument(thread, key, doc);
+        const { heapBytes } = await thread.call(key, { do: "open", engine: name, doc, updates });
+        return new RemoteDocument(thread, key, doc, heapBytes);
       },
       merge: (updates) => call({ do: "fold", how: "merge", engine: name, updates }),
       compact: (updates) => call({ do: "fold", how: "compact", engine: name, updates }),
@@ -84,16 +84,28 @@ class RemoteDocument implements OpenDocument {
   readonly #thread: Thread;
   readonly #key: string;
   readonly #doc: number;
+  #heapBytes: number;
   #stopListening: () => void = () => {};
 
-  constructor(thread: Thread, key: string, doc: number) {
+  constructor(thread: Thread, key: string, doc: number, heapBytes: number) {
+    this.#heapBytes = heapBytes;
     this.#thread = thread;
     this.#key = key;
     this.#doc = doc;
   }
 
   #call<T>(what: EngineMethod, ...args: readonly unknown[]): Promise<T> {
-    return this.#thread.call(this.#key, { do: "ask", doc: this.#doc, what, args }) as Promise<T>;
+    return this.#run({ do: "ask", doc: this.#doc, what, args });
+  }
+
+  async #run<T>(job: Job): Promise<T> {
+    const { value, heapBytes } = await this.#thread.call(this.#key, job);
+    this.#heapBytes = heapBytes;
+    return value as T;
+  }
+
+  heapBytes(): number {
+    return this.#heapBytes;
   }
 
   onLost(call: (reason: string) => void): void {
@@ -141,8 +153,7 @@ class RemoteDocument implements OpenDocument {
   }
 
   rewrite(text: string, { field }: { readonly field?: string | undefined }): Promise<Uint8Array | null> {
-    const job = { do: "rewrite", doc: this.#doc, text, field } as const;
-    return this.#thread.call(this.#key, job) as Promise<Uint8Array | null>;
+    return this.#run({ do: "rewrite", doc: this.#doc, text, field });
   }
 
   close(): void {

@@ -18,11 +18,13 @@ export interface ThreadLimits {
   readonly callBytes: number;
 }
 
+export type CallResult = Pick<Extract<EngineReply, { ok: true }>, "value" | "heapBytes">;
+
 interface Call {
   readonly key: string;
   /** The call's name, for the error message if the thread must be terminated. */
   readonly what: string;
-  resolve(value: unknown): void;
+  resolve(result: CallResult): void;
   reject(error: Error): void;
 }
 
@@ -67,12 +69,12 @@ export class Thread {
   /** Makes a call. Rejects with the engine's InputError; with `too-heavy` if this call ended the thread; with
    *  Unavailable if another call did.
    *  @param key the document to which the call belongs */
-  call(key: string, job: Job): Promise<unknown> {
+  call(key: string, job: Job): Promise<CallResult> {
     if (this.#ended !== null) return Promise.reject(lost());
     const what = job.do === "ask" ? job.what : job.do;
     if (this.#calls.size === 0) this.#begin();
     const id = ++this.#lastId;
-    const result = new Promise((resolve, reject) => this.#calls.set(id, { key, what, resolve, reject }));
+    const result = new Promise<CallResult>((resolve, reject) => this.#calls.set(id, { key, what, resolve, reject }));
     this.#worker.postMessage({ id, job });
     this.#timer ??= this.#env.timers.after(WATCHDOG_MS, () => this.#checkLimits());
     return result;
@@ -89,7 +91,7 @@ export class Thread {
     const call = this.#calls.get(reply.id);
     this.#calls.delete(reply.id);
     if (this.#calls.size > 0) this.#begin();
-    if (reply.ok) call?.resolve(reply.value);
+    if (reply.ok) call?.resolve(reply);
     else if (reply.slug !== null) call?.reject(new InputError(reply.slug, reply.message));
     else call?.reject(new InternalError(reply.message));
   }

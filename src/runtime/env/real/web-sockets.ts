@@ -11,9 +11,10 @@ const MESSAGE_BYTES = 2 ** 20;
 const PING_EVERY_MS = 25_000;
 const NOTHING = new Uint8Array(0);
 
-/** How long clients may take to acknowledge the close frame when the node stops. */
+/** How long clients may take to acknowledge the close frame when the node stops, or needs their memory. */
 const CLOSE_GRACE_MS = 500;
 const RESTARTING = 1012;
+const TRY_AGAIN_LATER = 1013;
 
 const TOO_LARGE = 1009;
 /** y-websocket treats this code like HTTP's 413, and gives up. After 1009 it would resend the same message at once. */
@@ -121,7 +122,12 @@ function messagesOf(socket: WebSocket): MessageSocket {
     get queuedBytes() {
       return socket.bufferedAmount;
     },
-    close: (code, reason) => socket.close(code, shortened(reason)),
+    close: (code, reason) => {
+      socket.close(code, shortened(reason));
+      // The library would keep the unread messages for 30 s.
+      if (code === TRY_AGAIN_LATER && socket.bufferedAmount > 0)
+        setTimeout(() => socket.terminate(), CLOSE_GRACE_MS).unref();
+    },
   };
 }
 

@@ -72,7 +72,7 @@ function withHome({ config }: HttpDeps, shards: number): (state: ControlState) =
 }
 
 function heldShard({ config, env, bucketKeys }: HttpDeps, replica: ReplicaApi, index: number): HeldShard {
-  const documents = new Documents({ replica, timers: env.timers, limits: config.limits });
+  const documents = new Documents({ replica, timers: env.timers, account: env.account, limits: config.limits });
   const held = {
     shard: shardAt(HOME, index),
     replica,

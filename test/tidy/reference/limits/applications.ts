@@ -22,6 +22,7 @@ import * as tables from "../../../../src/core/metadata/tables.ts";
 import * as messageSocket from "../../../../src/db/documents/message-socket.ts";
 import * as eventQueue from "../../../../src/db/event-queue.ts";
 import * as staging from "../../../../src/db/files/staging.ts";
+import * as transfers from "../../../../src/db/objects/transfers.ts";
 import * as documentLoader from "../../../../src/db/shard/document-loader.ts";
 import * as liveQueryLimits from "../../../../src/db/sql/live-query-limits.ts";
 import * as sqliteEngine from "../../../../src/db/sql/sqlite/engine.ts";
@@ -66,6 +67,11 @@ export const APPLICATIONS: readonly Section[] = [
         "documents being edited at one node",
         count(defaultOf("limits.open_documents")),
         "`limits.open_documents`; 503 `overloaded`",
+      ],
+      [
+        "memory of open documents and their editors' messages",
+        "the part `documents` of the node's account",
+        "idle documents are unloaded; then 503 `overloaded`, or close code 1013",
       ],
       ["open documents per connection (in a home, per shard)", count(documentsHub.DOCUMENTS_MAX)],
       [
@@ -167,8 +173,23 @@ export const APPLICATIONS: readonly Section[] = [
         "the bucket's quota",
         "507 `quota-exceeded` for a part that would fill it",
       ],
+      [
+        "wait of an upload or download for memory, also in the object store",
+        `${seconds(transfers.FIRST_WAIT_MS)} for its first chunk, ${minutes(transfers.LATER_WAIT_MS)} for each later one`,
+        "503 `overloaded`",
+      ],
+      [
+        "uploads that wait for memory",
+        `one for each ${bytes(transfers.ACCOUNT_BYTES_PER_WAITER)} of the node's account`,
+        "503 `overloaded`",
+      ],
+      [
+        "slowest client of an upload or download, while memory is short",
+        `${bytes(transfers.PROGRESS_BYTES)} in ${seconds(transfers.STALL_MS)}`,
+        "503 `overloaded`; a download is aborted",
+      ],
     ],
-    after: `A node keeps one part in memory for each upload request, and a few chunks of ${bytes(manifest.CHUNK_BYTES)} for each download.`,
+    after: `Uploads and downloads pass through memory in chunks of ${bytes(manifest.CHUNK_BYTES)}, and take turns when memory is short.`,
   },
   {
     heading: "Import",
