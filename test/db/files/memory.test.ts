@@ -83,8 +83,8 @@ describe("at a node with little memory", () => {
   it("uploads take turns, even if together they last longer than one may wait", () => {
     const node = new SmallNode();
     return node.run(async () => {
-      const bodies = await Promise.all(times(20, () => node.upload(() => chunks(10))));
-      expect(new Set(bodies.map(({ size }) => size))).toEqual(new Set([10 * CHUNK_BYTES]));
+      const bodies = await Promise.all(times(16, () => node.upload(() => chunks(12))));
+      expect(new Set(bodies.map(({ size }) => size))).toEqual(new Set([12 * CHUNK_BYTES]));
       expect([node.mostChunksAtDisk, node.kernel.nowMs > 30_000]).toEqual([5, true]);
     });
   });
