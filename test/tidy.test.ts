@@ -201,7 +201,7 @@ describe("what a reader relies on", () => {
     );
     const alone = product.filter(({ path }) => path in LONELY);
     const tests = code.filter(({ path }) =>
-      /\.(?:test|child|reporter|setup)\.ts$|\.config\.ts$|^bench\/[^/]*\.ts$|^test\/mutants\/(?:run|finders)\.ts$|^test\/(?:sim|sim\/five-rules|sim\/folds|fuzz|gate|hunt|core\/raft|api\/s3|api\/redis|db\/schemas)\/main\.ts$|^examples\/\w+\/main\.tsx?$/.test(
+      /\.(?:test|child|reporter|setup)\.ts$|\.config\.ts$|^bench\/[^/]*\.ts$|^test\/mutants\/(?:run|finders)\.ts$|^test\/(?:sim|sim\/five-rules|sim\/folds|fuzz|gate|hunt|core\/raft|api\/s3|api\/redis|db\/schemas|e2e\/memory-campaign)\/main\.ts$|^examples\/\w+\/main\.tsx?$/.test(
         path,
       ),
     );

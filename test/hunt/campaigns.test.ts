@@ -37,6 +37,7 @@ it("each simulator and fuzzer of package.json is hunted", () => {
   );
   expect(programs).toContain("sim:raft");
   expect(programs.filter((name) => !hunted.has(name))).toEqual([]);
+  expect(hunted.has("memory")).toBe(process.platform === "linux");
 });
 
 it("each mix is hunted, and the mixes get half of the time", () => {

@@ -14,6 +14,7 @@ import { MIX_NAMES } from "../sim/mixes.ts";
 import type { PlanOptions } from "../sim/plan.ts";
 import { simulate } from "../sim/simulate.ts";
 import type { Campaign, Failure, Outcome } from "./campaign.ts";
+import { memoryCampaigns } from "./memory.ts";
 import { testFileCampaigns } from "./test-files.ts";
 
 /** For a target that doesn't name its own number. */
@@ -36,6 +37,7 @@ export function campaignsIn(root: string): Campaign[] {
       run: runControlPlane,
     },
     { name: "fuzz", weight: 5, command: fuzzerCommand, run: runFuzzer },
+    ...memoryCampaigns(root),
     ...testFileCampaigns(root),
   ] satisfies Campaign[];
   const weightOfMix = others.reduce((sum, { weight }) => sum + weight, 0) / MIX_NAMES.length;

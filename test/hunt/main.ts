@@ -11,7 +11,7 @@ import { type Options, parseOptions, USAGE } from "./options.ts";
 import { snapshotOf } from "./snapshot.ts";
 import { summaryOf } from "./summary.ts";
 
-/** The slowest seeds and slices take a minute on an idle machine. */
+/** The slowest seeds, those of the memory campaign, take a few minutes on an idle machine. */
 const SEED_TIMEOUT_MS = 900_000;
 
 /** The environment of the workers: without the variables that would make a seed differ from its printed command. */

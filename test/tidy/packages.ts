@@ -111,6 +111,7 @@ export const PACKAGES: Readonly<Record<string, Package>> = {
       "src/api/postgres",
       "test/api/postgres",
       "test/e2e/costliest-input",
+      "test/e2e/memory-campaign",
       "test/security/lock-outs.test.ts",
       "bench/postgres.ts",
     ],
