@@ -21,13 +21,13 @@
 //   -------
 //   256 MiB
 //
-// The other budgets are not in the sum, because few nodes fill them, and hardly any while requests fill theirs: the
-// bodies that are being received, streams, memberships, tokens, Redis, Postgres, Consul and documents. SQL statements
-// run in another process, which needs 54 MB besides its budget. Each shard has its own caches of sets and documents.
+// Not in the sum are the caches of tokens, rules and scripts, the indexes of memberships, and the Lua engine, because few
+// nodes fill them. SQL statements run in another process, which needs 54 MB besides its budget. Each shard has its own
+// caches of sets and documents.
 //
 // These keep their size on every machine, because they bound one message, page or connection, and other programs rely
-// on some of them: frames and unanswered requests of a link, pages of listings, feeds and exports (1 to 4 MiB), batches
-// of imports and of SQL tables, what one client may leave unread, and the control plane's state.
+// on some of them: frames and unanswered requests of a link, batches of imports and of SQL tables, what one client may
+// leave unread, and the control plane's state.
 
 const MIB = 2 ** 20;
 
@@ -98,20 +98,12 @@ export interface MemorySizes {
   readonly requestWeight: number;
   /** One line of an import. */
   readonly lineWeight: number;
-  /** The stored rows of the transactions in progress, or of one page. */
+  /** The most stored rows that one step loads: a transaction, or a page. */
   readonly rowsWeight: number;
-  /** The long-lived calls of callers with rules on keys, such as change feeds. */
-  readonly streamsBytes: number;
   /** The indexes of the sets that grant rights. */
   readonly membershipsBytes: number;
-  /** The commands and unread replies of all Redis connections. */
-  readonly redisBytes: number;
-  /** The published messages that other nodes have not confirmed yet. */
-  readonly pubSubBytes: number;
   /** The Lua engine, which runs one Redis script at a time. It is outside the heap, and can't exceed 64 MiB. */
   readonly scriptBytes: number;
-  /** The statements, portals and savepoints of all Postgres sessions. */
-  readonly postgresBytes: number;
   /** The documents in the main thread. */
   readonly localDocumentsBytes: number;
   /** By how much one call to a thread for documents may grow the process. */
@@ -175,12 +167,8 @@ export function memorySizes(limitBytes: number, heapLimitBytes: number): MemoryS
     requestWeight,
     lineWeight: requestWeight,
     rowsWeight: ofHeap(0.18),
-    streamsBytes: ofHeap(2 / 3),
     membershipsBytes: ofHeap(1 / 8),
-    redisBytes: Math.min(256 * MIB, ofHeap(1 / 4)),
-    pubSubBytes: scaled(32),
     scriptBytes: Math.min(48 * MIB, ofHeap(1 / 6)),
-    postgresBytes: ofHeap(1 / 4),
     localDocumentsBytes: ofHeap(1 / 8),
     documentCallBytes: Math.min(1_536 * MIB, heapRoomBytes),
     sqlBytes: scaled(256),
@@ -196,7 +184,6 @@ const SIMULATED_SIZES: MemorySizes = {
   cachedCellShare: 0,
   requestWeight: REQUEST_WEIGHT,
   rowsWeight: Number.POSITIVE_INFINITY,
-  postgresBytes: Number.POSITIVE_INFINITY,
   localDocumentsBytes: Number.POSITIVE_INFINITY,
 };
 

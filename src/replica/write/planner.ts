@@ -338,7 +338,7 @@ export class Planner {
       const result = this.#turns.run(() => this.#runProgram(batch, run));
       if (!(result instanceof MissingRows && result.keys.every((key) => program.mayLoad(key)))) return result;
       try {
-        await this.#rows.readInto(batch, result.keys, true);
+        await this.#rows.readInto(batch, result.keys, "requests", "whole");
       } catch (error) {
         // Earlier jobs have changed the batch, so the program can't go back into the queue.
         if (error instanceof RowsTooHeavy) return result;

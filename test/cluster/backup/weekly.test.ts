@@ -7,7 +7,9 @@ import { makeBackup } from "../../../src/cluster/backup/create/backup.ts";
 import { present } from "../../../src/kernel/assert.ts";
 import { utf8 } from "../../../src/kernel/bytes.ts";
 import { BASE_LEVEL } from "../../../src/kernel/features.ts";
+import { sizesOf } from "../../../src/kernel/memory-sizes.ts";
 import { readableOf } from "../../../src/replica/encryption/envelope.ts";
+import { MemoryAccount } from "../../../src/runtime/env/memory-account.ts";
 import { realNode } from "../../api/http/real-node.ts";
 import { makeTestEnv } from "../../api/http/test-env.ts";
 import { archiveEnv, DAY_MS, encoded, T0 } from "./archives.ts";
@@ -24,6 +26,7 @@ async function scene() {
       layout: replica.layout,
       archive,
       env: {
+        account: new MemoryAccount(sizesOf()),
         clock: { wallMs: () => atMs, monotonicMs: () => 0 },
         timers: { ...timers, soon: (call) => void Promise.resolve().then(call) },
         log,

@@ -4,6 +4,7 @@ import { ShardLanes } from "../../../src/db/documents/shard-lanes.ts";
 import type { Router } from "../../../src/db/router/router.ts";
 import { Unavailable } from "../../../src/replica/api.ts";
 import { Channel } from "../../../src/runtime/transport/channels.ts";
+import { socketMemory } from "../../api/editors/socket-memory.ts";
 import { runningAt } from "../../sim/homes.ts";
 import { said } from "../../sim/scenarios/kit.ts";
 import { shardOf, withHome } from "./streams-kit.ts";
@@ -32,7 +33,10 @@ it("the readers of one node follow at most 8,000 shards, and a holder serves at 
 it("a node carries at most 8,000 lanes of editors to other nodes", async () => {
   const nothing = (): void => {};
   const call = async () => ({ here: null, node: "eu1", channel: new Channel(nothing, nothing, false) });
-  const lanes = new ShardLanes({ everywhere: {}, placement: { shardRpc: { call } } } as unknown as Router);
+  const lanes = new ShardLanes(
+    { everywhere: {}, placement: { shardRpc: { call } } } as unknown as Router,
+    socketMemory(),
+  );
   const open = () =>
     lanes.open(
       shardAt({ home: "eu", first: 1 }, 0),

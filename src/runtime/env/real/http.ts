@@ -133,6 +133,7 @@ export async function serveRealHttp(
   if (limits.takesParts) deferContinue(server);
   server.on("clientError", refuse);
   const takeHttp2 = makeHttp2({
+    accountBytes: unsent.account.bytesMax,
     limits,
     idleMs: () => idleMsOf(limits),
     stalledMs: STALLED_MS,

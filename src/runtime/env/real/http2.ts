@@ -22,6 +22,8 @@ const STREAMS_MAX = 100;
 /** The flow-control window of each request: about what the kernel buffers for an HTTP/1.1 connection. Smaller: long-distance uploads are
  *  slower than over HTTP/1.1 (with 1 MiB, by a third at 80 ms). Larger: a client with many concurrent uploads uses more memory. */
 const UPLOAD_BYTES = 4 * 2 ** 20;
+/** An upload that waits for memory fills its window, which the node's account doesn't count. So the window is smaller at a small node. */
+const UPLOAD_SHARE = 1 / 256;
 /** The flow-control window of a connection. The library reads on immediately, so this window holds nothing in memory. */
 const UPLOADS_BYTES = 16 * 2 ** 20;
 /** New requests of a connection wait while this many response bytes are unsent. Higher: a slow reader uses more memory. Lower: requests
@@ -39,6 +41,7 @@ export function isTooLarge({ httpVersionMajor, rawHeaders }: IncomingMessage, { 
 }
 
 export interface Http2Parts {
+  readonly accountBytes: number;
   readonly limits: HttpLimits;
   /** How long a connection may be without requests. */
   readonly idleMs: () => number;
@@ -50,12 +53,13 @@ export interface Http2Parts {
 }
 
 /** Serves connections whose clients chose HTTP/2. Their requests look like those of Node's HTTP/1.1 server. */
-export function makeHttp2({ limits, idleMs, stalledMs, add, isClosing, answer }: Http2Parts): (socket: Socket) => void {
+export function makeHttp2(parts: Http2Parts): (socket: Socket) => void {
+  const { limits, accountBytes, idleMs, stalledMs, add, isClosing, answer } = parts;
   const server = createServer({
     settings: {
       maxConcurrentStreams: STREAMS_MAX,
       maxHeaderListSize: HEADERS_READ * limits.headerBytes,
-      initialWindowSize: UPLOAD_BYTES,
+      initialWindowSize: Math.min(UPLOAD_BYTES, Math.floor(UPLOAD_SHARE * accountBytes)),
       enablePush: false,
     },
     maxSessionMemory: RESET_AT_MB,

@@ -15,6 +15,7 @@ const TEXT_COPIES = 2;
 
 /** Counts large bodies in the part `requests` until their sockets have taken them. If memory is short, stalled clients are dropped. */
 export class UnsentResponses {
+  readonly account: MemoryAccount;
   readonly #claim: MemoryClaim;
   readonly #isShort: () => boolean;
   readonly #stalls: StallWatch;
@@ -22,6 +23,7 @@ export class UnsentResponses {
   #bytes = 0;
 
   constructor(account: MemoryAccount, timers: Timers) {
+    this.account = account;
     this.#claim = account.claim("requests");
     this.#isShort = () => account.freeBytes("requests") < RESPONSES_SHARE * account.bytesMax;
     this.#stalls = new StallWatch(timers, this.#isShort);
