@@ -20,6 +20,8 @@ export const MEMORY_PARTS = {
   postgres: "lasting",
   replication: "essential",
   background: "essential",
+  /** What the process holds beyond its plan (memory-guard.ts). */
+  overhead: "essential",
 } as const;
 
 export type MemoryPart = keyof typeof MEMORY_PARTS;
@@ -52,10 +54,14 @@ export interface MemoryClaim {
   release(): void;
 }
 
+type AccountSizes = Pick<MemorySizes, "accountBytes" | "reserveBytes"> & Partial<Pick<MemorySizes, "lastingExtraBytes">>;
+
 export class MemoryAccount {
+  /** Called with each growth of a claim, and with the negative bytes of each release. */
+  onChange: (part: MemoryPart, bytes: number) => void = () => {};
   /** Raises the size of the account, for settings that apply whatever the memory limit is. */
   bytesMin: () => number = () => 0;
-  readonly #sizes: Pick<MemorySizes, "accountBytes" | "reserveBytes">;
+  readonly #sizes: AccountSizes;
   readonly #usage = new Map<MemoryPart, { part: MemoryPart; bytes: number; refusals: number }>(
     (Object.keys(MEMORY_PARTS) as MemoryPart[]).map((part) => [part, { part, bytes: 0, refusals: 0 }]),
   );
@@ -64,7 +70,7 @@ export class MemoryAccount {
   #bytes = 0;
   #lastingBytes = 0;
 
-  constructor(sizes: Pick<MemorySizes, "accountBytes" | "reserveBytes">) {
+  constructor(sizes: AccountSizes) {
     this.#sizes = sizes;
   }
 
@@ -74,13 +80,16 @@ export class MemoryAccount {
 
   /** The most that the claims of this part can hold at an idle node. A larger claim never fits. */
   bytesMaxOf(part: MemoryPart): number {
-    return MEMORY_PARTS[part] === "lasting" ? Math.floor(LASTING_SHARE * this.bytesMax) : this.bytesMax;
+    const { lastingExtraBytes = 0 } = this.#sizes;
+    return MEMORY_PARTS[part] === "lasting" ? Math.floor(LASTING_SHARE * this.bytesMax) + lastingExtraBytes : this.bytesMax;
   }
 
   /** How much more this part may take now. Negative if the account is overdrawn. */
   freeBytes(part: MemoryPart): number {
+    const { lastingExtraBytes = 0 } = this.#sizes;
     const free = this.bytesMax - this.#bytes;
-    return MEMORY_PARTS[part] === "lasting" ? Math.min(free, this.bytesMaxOf(part) - this.#lastingBytes) : free;
+    if (MEMORY_PARTS[part] !== "lasting") return free + Math.min(lastingExtraBytes, this.#lastingBytes);
+    return Math.min(free + lastingExtraBytes, this.bytesMaxOf(part) - this.#lastingBytes);
   }
 
   /** The size for the next page or step of this part: from 1 to `wanted`. */
@@ -108,6 +117,7 @@ export class MemoryAccount {
     this.#usageOf(part).bytes += bytes;
     this.#bytes += bytes;
     if (MEMORY_PARTS[part] === "lasting") this.#lastingBytes += bytes;
+    this.onChange(part, bytes);
     if (bytes < 0) for (const retry of this.#waiting) retry();
   }
 

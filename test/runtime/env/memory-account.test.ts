@@ -45,3 +45,11 @@ test("waiting claims get their memory in the order of arrival, unless they are r
   claims[1]?.release();
   expect(await Promise.all(waits)).toEqual([false, true, true]);
 });
+
+test("lasting claims fill their extra memory before they take any from requests", () => {
+  const account = new MemoryAccount({ accountBytes: 30 * MIB, reserveBytes: 0, lastingExtraBytes: 10 * MIB });
+  const streams = account.claim("streams");
+  expect([streams.tryResize(10 * MIB), account.freeBytes("requests") / MIB]).toEqual([true, 30]);
+  expect([streams.tryResize(31 * MIB), streams.tryResize(30 * MIB)]).toEqual([false, true]);
+  expect(account.freeBytes("requests") / MIB).toBe(10);
+});

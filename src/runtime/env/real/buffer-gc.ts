@@ -1,5 +1,4 @@
-import { getHeapStatistics } from "node:v8";
-import { scavenge, startShrinking } from "./collector.ts";
+import { scavenge } from "./collector.ts";
 import { setHeapGrowth } from "./heap-growth.ts";
 
 // Triggers V8's scavenger by the volume of streamed objects. Their buffers are off-heap and rarely cause a scavenge, so V8 would free
@@ -10,13 +9,6 @@ const SCAVENGE_BYTES = 16 * 2 ** 20;
 
 let isLimitRaised = false;
 let sinceBytes = 0;
-let buffersBytesMax = Number.POSITIVE_INFINITY;
-
-/** For a node with little memory. The buffers of slow transfers outlive scavenges, and V8 would let 64 MB of them become garbage.
- *  From now on, a full collection starts whenever all buffers together exceed this size. */
-export function limitBuffers(bytes: number): void {
-  buffersBytesMax = bytes;
-}
 
 /** To be called for each large buffer that will soon be garbage. */
 export function noteShortLived(sizeBytes: number): void {
@@ -28,6 +20,5 @@ export function noteShortLived(sizeBytes: number): void {
     setHeapGrowth(100);
     isLimitRaised = true;
   }
-  if (getHeapStatistics().external_memory > buffersBytesMax) startShrinking();
-  else scavenge();
+  scavenge();
 }

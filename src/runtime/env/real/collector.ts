@@ -3,16 +3,25 @@ import { runInNewContext } from "node:vm";
 
 // Starts V8's garbage collector in the calling thread. Node.js has no stable API for that, so this file sets V8's flags.
 
-type Collect = (options: { readonly type: "minor" }) => void;
-let collect: Collect | undefined;
+type Collect = (options: { readonly type: "minor" | "major" }) => void;
+let collector: Collect | undefined;
+
+function collect(type: "minor" | "major"): void {
+  if (!collector) {
+    setFlagsFromString("--expose-gc");
+    collector = runInNewContext("globalThis.gc ?? (() => {})") as Collect;
+  }
+  collector({ type });
+}
 
 /** Collects the young generation, which takes a few milliseconds at most. */
 export function scavenge(): void {
-  if (!collect) {
-    setFlagsFromString("--expose-gc");
-    collect = runInNewContext("globalThis.gc ?? (() => {})") as Collect;
-  }
-  collect({ type: "minor" });
+  collect("minor");
+}
+
+/** Collects the whole heap. That blocks for about a millisecond for each MB that is in use. */
+export function collectAll(): void {
+  collect("major");
 }
 
 /** After each scavenge, V8 decides whether to start marking the whole heap. The first flag makes it start. The second

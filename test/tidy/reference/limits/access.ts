@@ -40,7 +40,7 @@ export const ACCESS: readonly Section[] = [
       ["change feeds of callers with rules on keys, per node", count(readers.READERS_OF_KEYS_MAX)],
       [
         "memory for all streams, with documents, live queries and other lasting work",
-        `${fraction(memoryAccount.LASTING_SHARE)} of the node's account`,
+        `${fraction(memoryAccount.LASTING_SHARE)} of the node's account, or of the heap with a memory limit of 2 GiB or more`,
         "503 `too-many-streams`",
       ],
     ],

@@ -1,0 +1,87 @@
+import type { Timer, Timers } from "./env.ts";
+import type { MemoryAccount, MemoryClaim } from "./memory-account.ts";
+
+// Keeps the real size of a small node's process in line with its account.
+//
+// The account counts what work holds, but released memory stays in the process until a garbage collection. V8 allows for
+// 64 MB of dead buffers, whatever the memory limit. So the guard measures the process whenever the account has granted a
+// few more MiB, and collects if it is large. If it stays too large, the excess is charged to the account as `overhead`,
+// so that the node accepts less work.
+
+const MIB = 2 ** 20;
+/** The process is measured after this many granted bytes. */
+const MEASURE_BYTES = MIB;
+/** Above this part of the memory limit, garbage is collected. */
+const COLLECT_SHARE = 0.62;
+/** The process must have grown by this part of the limit since the last collection. Lower: more pauses. */
+const GROWTH_SHARE = 1 / 32;
+/** Above this part, the excess is overhead. The rest is for the program's files, and for the SQL process. */
+const EXCESS_SHARE = 0.72;
+/** The allocator may keep freed memory for reuse, which looks like overhead. So half of the account always stays usable. */
+const OVERHEAD_SHARE = 1 / 2;
+/** Buffers are freed by a background thread, shortly after a collection. */
+const SETTLE_MS = 100;
+
+export interface GuardedProcess {
+  readonly limitBytes: number;
+  /** The memory that the system can't take from the process without ending it. */
+  usedBytes(): number;
+  /** Collects all garbage. */
+  collect(): void;
+}
+
+export class MemoryGuard {
+  readonly #process: GuardedProcess;
+  readonly #account: MemoryAccount;
+  readonly #timers: Timers;
+  readonly #overhead: MemoryClaim;
+  #grantedBytes = 0;
+  #releasedBytes = 0;
+  /** The least that the process has used since the last collection. */
+  #leastBytes = 0;
+  #timer: Timer | null = null;
+
+  constructor(process: GuardedProcess, account: MemoryAccount, timers: Timers) {
+    this.#process = process;
+    this.#account = account;
+    this.#timers = timers;
+    this.#overhead = account.claim("overhead");
+    account.onChange = (part, bytes) => {
+      if (part !== "overhead") this.#note(bytes);
+    };
+  }
+
+  #note(bytes: number): void {
+    if (bytes < 0) this.#releasedBytes -= bytes;
+    else this.#grantedBytes += bytes;
+    if (this.#grantedBytes < MEASURE_BYTES) return;
+    this.#grantedBytes = 0;
+    const { limitBytes } = this.#process;
+    const usedBytes = this.#measure();
+    if (usedBytes > COLLECT_SHARE * limitBytes && usedBytes > this.#leastBytes + GROWTH_SHARE * limitBytes) this.#collect();
+  }
+
+  #measure(): number {
+    const usedBytes = this.#process.usedBytes();
+    this.#leastBytes = Math.min(this.#leastBytes, usedBytes);
+    return usedBytes;
+  }
+
+  #collect(): void {
+    this.#process.collect();
+    this.#releasedBytes = 0;
+    this.#leastBytes = this.#process.usedBytes();
+    this.#timer ??= this.#timers.after(SETTLE_MS, () => this.#chargeOverhead());
+  }
+
+  #chargeOverhead(): void {
+    this.#timer = null;
+    const { limitBytes } = this.#process;
+    const excess = Math.max(0, Math.ceil(this.#measure() - EXCESS_SHARE * limitBytes));
+    this.#overhead.resize(Math.min(excess, Math.floor(OVERHEAD_SHARE * this.#account.bytesMax)));
+    if (excess === 0) return;
+    // Work that has ended since may have left garbage, and no further work may come to start a collection.
+    if (this.#releasedBytes > GROWTH_SHARE * limitBytes) this.#collect();
+    this.#timer ??= this.#timers.after(SETTLE_MS, () => this.#chargeOverhead());
+  }
+}

@@ -1,0 +1,43 @@
+import { expect, test } from "vitest";
+import { MemoryAccount } from "../../../src/runtime/env/memory-account.ts";
+import { MemoryGuard } from "../../../src/runtime/env/memory-guard.ts";
+import { makeTestEnv } from "../../api/http/test-env.ts";
+
+const MIB = 2 ** 20;
+
+/** A process of 256 MiB, in which each request leaves three times its size as garbage. */
+function guarded(liveMib: number) {
+  const { env, advance } = makeTestEnv();
+  const account = new MemoryAccount({ accountBytes: 52 * MIB, reserveBytes: 0 });
+  const size = { liveMib, garbageMib: 0, peakMib: 0, collections: 0 };
+  const collect = (): void => void Object.assign(size, { garbageMib: 0, collections: size.collections + 1 });
+  const usedBytes = (): number => (size.liveMib + size.garbageMib) * MIB;
+  new MemoryGuard({ limitBytes: 256 * MIB, usedBytes, collect }, account, env.timers);
+  const serve = (requests: number): void => {
+    for (let i = 0; i < requests; i++) {
+      const claim = account.claim("requests");
+      claim.resize(MIB);
+      size.garbageMib += 3;
+      size.peakMib = Math.max(size.peakMib, size.liveMib + size.garbageMib);
+      claim.release();
+    }
+  };
+  return { account, size, serve, advance };
+}
+
+test("garbage is collected before it fills the memory, and not after each request", () => {
+  const { size, serve } = guarded(100);
+  serve(200);
+  expect(size.peakMib).toBeLessThan(170);
+  expect(size.collections).toBeLessThan(20);
+});
+
+test("a process that stays too large accepts less work, but at least half, and all again once it has shrunk", () => {
+  const { account, size, serve, advance } = guarded(240);
+  serve(1);
+  advance(1_000);
+  expect(account.freeBytes("requests")).toBe(26 * MIB);
+  size.liveMib = 100;
+  advance(1_000);
+  expect(account.freeBytes("requests")).toBe(52 * MIB);
+});
