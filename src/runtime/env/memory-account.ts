@@ -54,7 +54,8 @@ export interface MemoryClaim {
   release(): void;
 }
 
-type AccountSizes = Pick<MemorySizes, "accountBytes" | "reserveBytes"> & Partial<Pick<MemorySizes, "lastingExtraBytes">>;
+type AccountSizes = Pick<MemorySizes, "accountBytes" | "reserveBytes"> &
+  Partial<Pick<MemorySizes, "lastingExtraBytes">>;
 
 export class MemoryAccount {
   /** Called with each growth of a claim, and with the negative bytes of each release. */
@@ -81,7 +82,9 @@ export class MemoryAccount {
   /** The most that the claims of this part can hold at an idle node. A larger claim never fits. */
   bytesMaxOf(part: MemoryPart): number {
     const { lastingExtraBytes = 0 } = this.#sizes;
-    return MEMORY_PARTS[part] === "lasting" ? Math.floor(LASTING_SHARE * this.bytesMax) + lastingExtraBytes : this.bytesMax;
+    return MEMORY_PARTS[part] === "lasting"
+      ? Math.floor(LASTING_SHARE * this.bytesMax) + lastingExtraBytes
+      : this.bytesMax;
   }
 
   /** How much more this part may take now. Negative if the account is overdrawn. */

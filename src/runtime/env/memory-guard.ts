@@ -58,7 +58,8 @@ export class MemoryGuard {
     this.#grantedBytes = 0;
     const { limitBytes } = this.#process;
     const usedBytes = this.#measure();
-    if (usedBytes > COLLECT_SHARE * limitBytes && usedBytes > this.#leastBytes + GROWTH_SHARE * limitBytes) this.#collect();
+    if (usedBytes > COLLECT_SHARE * limitBytes && usedBytes > this.#leastBytes + GROWTH_SHARE * limitBytes)
+      this.#collect();
   }
 
   #measure(): number {
