@@ -148,3 +148,8 @@ export function isProcessAlive(pid: number): boolean {
 export function hasParentEnded(parent: number): boolean {
   return isWindows() ? !isProcessAlive(parent) : process.ppid !== parent;
 }
+
+/** The file in which the system reports this process's memory by kind. Null if there is none. */
+export function processStatusFile(): string | null {
+  return process.platform === "linux" ? "/proc/self/status" : null;
+}

@@ -10,7 +10,7 @@ import { EVERYBODY } from "../security/auth/principal.ts";
 import type { RowKey } from "../storage/store.ts";
 import type { Context } from "./context.ts";
 import type { DatabaseDeps } from "./deps.ts";
-import { PageReads } from "./ranges/page-reads.ts";
+import { PageReads } from "./page-reads.ts";
 import { RequestMemory } from "./request-budget.ts";
 import { judgeOf } from "./rules/judge.ts";
 import { Deletions } from "./shard/deletions.ts";

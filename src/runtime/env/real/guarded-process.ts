@@ -1,5 +1,6 @@
 import { openSync, readSync } from "node:fs";
 import { AMPLE_MEMORY_BYTES, MEMORY_BYTES_MIN } from "../../../kernel/memory-sizes.ts";
+import { processStatusFile } from "../../../platform.ts";
 import type { Env } from "../env.ts";
 import { MemoryGuard } from "../memory-guard.ts";
 import { collectAll } from "./collector.ts";
@@ -8,13 +9,14 @@ import { collectAll } from "./collector.ts";
 export function guardProcess({ memory, account, timers }: Pick<Env, "memory" | "account" | "timers">): void {
   if (!memory || memory.limitBytes >= AMPLE_MEMORY_BYTES) return;
   const limitBytes = Math.max(MEMORY_BYTES_MIN, memory.limitBytes);
-  const usedBytes = process.platform === "linux" ? anonymousBytesReader() : process.memoryUsage.rss;
+  const statusFile = processStatusFile();
+  const usedBytes = statusFile === null ? process.memoryUsage.rss : anonymousBytesReader(statusFile);
   new MemoryGuard({ limitBytes, usedBytes, collect: collectAll }, account, timers);
 }
 
 /** Linux can drop the pages of mapped files, such as the program, so they don't count. */
-function anonymousBytesReader(): () => number {
-  const file = openSync("/proc/self/status", "r");
+function anonymousBytesReader(statusFile: string): () => number {
+  const file = openSync(statusFile, "r");
   const buffer = Buffer.alloc(4_096);
   return () => {
     const status = buffer.toString("latin1", 0, readSync(file, buffer, 0, buffer.length, 0));

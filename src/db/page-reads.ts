@@ -1,8 +1,8 @@
-import type { MemoryAccount } from "../../runtime/env/memory-account.ts";
-import { hasRoomForBody } from "../../runtime/env/responses.ts";
-import { Semaphore } from "../../storage/mutex.ts";
-import { NoMemory } from "../request-budget.ts";
-import { PAGE_COPIES } from "../stream-memory.ts";
+import type { MemoryAccount } from "../runtime/env/memory-account.ts";
+import { hasRoomForBody } from "../runtime/env/responses.ts";
+import { Semaphore } from "../storage/mutex.ts";
+import { NoMemory } from "./request-budget.ts";
+import { PAGE_COPIES } from "./stream-memory.ts";
 
 /** Smaller pages would need too many requests. */
 const PAGE_BYTES_MIN = 2 ** 16;
