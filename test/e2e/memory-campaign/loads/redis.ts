@@ -21,6 +21,7 @@ function command(...words: readonly (string | Value)[]): Value {
 function errorIn(line: string): Error {
   // A script's time is wall-clock time, which overload uses up.
   if (/^ERR the script was stopped.* ms\b/.test(line)) return new Setback("refused", "the script was stopped");
+  if (line.startsWith("ERR connection closed")) return new Setback("closed", line);
   if (line.startsWith("ERR max number of clients")) return new Setback("refused", line);
   const [, code, type, detail = line] = /^([A-Z]+) ([a-z-]+): (.*)/.exec(line) ?? [];
   return errorOf({ status: code === "UNAVAILABLE" ? 503 : type === "outcome-unknown" ? 504 : 400, type, detail });
