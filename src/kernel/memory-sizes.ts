@@ -11,7 +11,7 @@
 //
 //    50 MiB  Node's binary and SQLite's, which Linux can drop and read again
 //    52 MiB  an idle node
-//    12 MiB  V8's young generation at `--max-semi-space-size=4`. At 16, Linux drops more of the binaries
+//    12 MiB  V8's young generation
 //    14 MiB  caches: rows 8, sets 4, documents 1, responses 1
 //     6 MiB  deferred rows
 //    22 MiB  SQLite: the writer's pages 4, the readers' pages 4, the key filter 8, two memtables of 3
@@ -118,6 +118,8 @@ export interface MemorySizes {
 
   /** By how much V8 may let the heap grow between two full collections. Null: V8 decides, and allows up to 300 %. */
   readonly heapGrowthPercent: number | null;
+  /** The most that a semi-space of V8's young generation may grow to. Null: only V8's own limit applies. */
+  readonly semiSpaceBytes: number | null;
 }
 
 export interface MemoryLimit {
@@ -179,6 +181,7 @@ export function memorySizes(limitBytes: number, heapLimitBytes: number): MemoryS
     sqlCopiers: Math.floor(2 * share),
 
     heapGrowthPercent: isAmple ? null : Math.max(30, Math.round(100 * share)),
+    semiSpaceBytes: isAmple ? null : scaled(32),
   };
 }
 
