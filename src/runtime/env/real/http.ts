@@ -27,6 +27,7 @@ import {
   type SocketHandler,
 } from "../env.ts";
 import { isPaced } from "../responses.ts";
+import { ArrivingRequests } from "./arriving-requests.ts";
 import { noteShortLived } from "./buffer-gc.ts";
 import { type ConnectionState, FastPathConnection, type FastPathParts } from "./http-fast-path.ts";
 import { closing, isHttp2, isTooLarge, makeHttp2, PROTOCOLS, socketOf } from "./http2.ts";
@@ -77,6 +78,7 @@ export async function serveRealHttp(
   };
   const server = setLimits(certificates && !hasThread ? createSecureServer(options) : createServer(options), limits);
   const connections = new Connections();
+  const arriving = new ArrivingRequests(unsent.account);
   const answerLater = makeBatcher();
   const failed = (error: unknown): BufferedResponse => problemOf(error, log);
   const by = (socket: Socket): Connection => connectionOf(socket, certificates);
@@ -124,6 +126,7 @@ export async function serveRealHttp(
         watchBody(incoming, limits.requestTimeoutMs);
         // The stream of a Request copies each piece.
         noteGarbage(incoming, limits.takesParts ? 1 : 2);
+        if (!arriving.admit(incoming, outgoing)) return refuseBody(incoming, outgoing);
       }
       handleRequest(incoming, outgoing);
     });
@@ -456,6 +459,11 @@ const DOTS_IN_PATH: Problem = {
   type: "bad-url",
   detail: "a path can't have . or .. between slashes: send such a key in ?key64=, as base64url",
 };
+const OVERLOADED: Problem = {
+  status: 503,
+  type: "overloaded",
+  detail: "this node has no memory left for another request with a body: retry shortly",
+};
 const HEADERS_TOO_LARGE: Problem = {
   status: 431,
   type: "headers-too-large",
@@ -474,8 +482,20 @@ const PROBLEMS = new Map<string, Problem>([
 function sendProblem(outgoing: ServerResponse, problem: Problem): void {
   const body = problemBody(problem);
   outgoing
-    .writeHead(problem.status, { "content-type": PROBLEM_TYPE, "content-length": body.length, [ALLOW_ORIGIN]: "*" })
+    .writeHead(problem.status, {
+      "content-type": PROBLEM_TYPE,
+      "content-length": body.length,
+      [ALLOW_ORIGIN]: "*",
+      ...(problem.status === 503 && { "retry-after": "1" }),
+    })
     .end(body);
+}
+
+/** A client that sends all of its body before it reads gets a moment for that. A slower one would hold memory for too long. */
+function refuseBody(incoming: IncomingMessage, outgoing: ServerResponse): void {
+  sendProblem(outgoing, OVERLOADED);
+  const { socket } = incoming;
+  setTimeout(() => incoming.complete || socket.destroy(), REFUSAL_LINGER_MS).unref();
 }
 
 function problemBody(problem: Problem): string {

@@ -1,0 +1,40 @@
+import type { IncomingMessage, ServerResponse } from "node:http";
+import type { MemoryAccount } from "../memory-account.ts";
+import { LARGE_BODY_BYTES } from "../responses.ts";
+
+// Admits the requests whose bodies are still arriving. A handler counts only the body. But the objects around it stay for as long as the
+// client sends, even if the handler has refused the body. A request that is refused here costs little more than its connection.
+
+/** Measured with slow uploads: the Request, its streams, the handler's state and the last chunk. */
+const REQUEST_BYTES = 64 * 2 ** 10;
+/** These requests may always take this share of the account, so that their handlers can let them wait for room. */
+const GRANTED_SHARE = 1 / 8;
+/** Beyond that, those with large bodies leave this share free. Otherwise none of them might have room to finish. */
+const SPARED_SHARE = 1 / 2;
+
+export class ArrivingRequests {
+  readonly #account: MemoryAccount;
+  #count = 0;
+
+  constructor(account: MemoryAccount) {
+    this.#account = account;
+  }
+
+  /** Counts a request until its body has arrived or its response has ended. Returns false if it doesn't fit. */
+  admit(incoming: IncomingMessage, outgoing: ServerResponse): boolean {
+    const { bytesMax } = this.#account;
+    const claim = this.#account.claim("requests");
+    const isSmall = Number(incoming.headers["content-length"]) <= LARGE_BODY_BYTES;
+    const isGranted = this.#count * REQUEST_BYTES < GRANTED_SHARE * bytesMax;
+    if (!isGranted && !claim.tryResize(isSmall ? REQUEST_BYTES : Math.floor(SPARED_SHARE * bytesMax))) return false;
+    claim.resize(REQUEST_BYTES);
+    this.#count += 1;
+    const release = (): void => {
+      if (claim.bytes > 0) this.#count -= 1;
+      claim.release();
+    };
+    incoming.once("close", release);
+    outgoing.once("close", release);
+    return true;
+  }
+}
