@@ -10,9 +10,6 @@ import { PROGRESS_BYTES, Transfer, Transfers } from "./transfers.ts";
 
 // Reads and writes the bodies of objects, which are stored as chunks at the holders of their records.
 
-/** The HTTP server keeps the first pieces of a response until its end. They are small copies, because a view would keep its chunk. */
-const FIRST_PIECES = { count: 3, bytes: 4_096 };
-
 /** A body, and the record that names it. */
 export interface StoredBody {
   readonly record: RowKey;
@@ -60,7 +57,7 @@ export class BodyLease {
     }
   }
 
-  /** Like `read`, for a response. The lease ends with the stream. The first chunk is read at once, so that most failures get a proper
+  /** Like `read`, for a paced response. The lease ends with the stream. The first chunk is read at once, so that most failures get a proper
    *  error. A later failure aborts the connection: after a clean end, half a file would look complete. */
   async stream(body: Body, from: number, to: number): Promise<ReadableStream<Uint8Array>> {
     const input = new ByteReader(this.read(body, from, to));
@@ -78,16 +75,14 @@ export class BodyLease {
         end();
         controller.error(error);
       });
-    let pieces = 0;
     const pull = async (controller: ReadableStreamDefaultController<Uint8Array>): Promise<void> => {
       this.#transfer.clientMoved(PROGRESS_BYTES);
-      const isKept = pieces++ < FIRST_PIECES.count;
-      const bytes = await input.read(isKept ? FIRST_PIECES.bytes : PROGRESS_BYTES).catch(fail);
+      const bytes = await input.read(PROGRESS_BYTES).catch(fail);
       if (bytes.length === 0) {
         end();
         return controller.close();
       }
-      controller.enqueue(isKept ? new Uint8Array(bytes) : bytes);
+      controller.enqueue(bytes);
       awaitClient(controller);
     };
     return new ReadableStream<Uint8Array>({ start: awaitClient, pull, cancel: end }, { highWaterMark: 0 });

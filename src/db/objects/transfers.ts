@@ -1,4 +1,4 @@
-import { Unavailable } from "../../replica/api.ts";
+import { ProblemError } from "../../kernel/problem-error.ts";
 import { withTimeout } from "../../runtime/async/timeout.ts";
 import type { Env } from "../../runtime/env/env.ts";
 import type { MemoryClaim } from "../../runtime/env/memory-account.ts";
@@ -142,7 +142,7 @@ export class Transfer implements ChunkMemory {
 
   abort(): void {
     this.#all.atClients.delete(this);
-    this.#onStall?.(new Unavailable("overloaded", "this transfer has stalled, and others need its memory: retry"));
+    this.#onStall?.(new ProblemError("overloaded", "this transfer has stalled, and others need its memory: retry"));
   }
 
   /** Also ends a wait. The claims for chunks are released by the code that uses the chunks. */

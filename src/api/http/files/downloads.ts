@@ -1,3 +1,4 @@
+import { asPaced } from "../../../runtime/env/responses.ts";
 import { BYTES_TYPE, type FileManifest } from "../../../db/api.ts";
 import { InputError } from "../../../kernel/assert.ts";
 import { ProblemError } from "../../../kernel/problem-error.ts";
@@ -46,7 +47,8 @@ export async function getFile(api: Api, call: HttpRequest): Promise<Response> {
   if (range) headers["content-range"] = `bytes ${from}-${to - 1}/${file.size}`;
   const hasBody = call.method !== "HEAD" && to > from;
   const body = hasBody ? await api.db.files.read(key, file, from, to) : null;
-  return new Response(body, { status: range ? 206 : 200, headers });
+  const response = new Response(body, { status: range ? 206 : 200, headers });
+  return body ? asPaced(response) : response;
 }
 
 /** Files come from users. A browser must run no script of theirs in this node's origin. */

@@ -1,3 +1,4 @@
+import { asPaced } from "../../../runtime/env/responses.ts";
 import { concatBytes } from "../../../kernel/bytes.ts";
 import type { BufferedResponse } from "../../../runtime/env/env.ts";
 import { notModified } from "../../listener/read-conditions.ts";
@@ -98,7 +99,7 @@ export async function getObject(exchange: RequestContext): Promise<BufferedRespo
   const status = range ? 206 : 200;
   if (call.method === "HEAD") return emptyResponse(status, headers);
   const body = await readBody(exchange, object, from, to);
-  return body instanceof Uint8Array ? { status, headers, body } : new Response(body, { status, headers });
+  return body instanceof Uint8Array ? { status, headers, body } : asPaced(new Response(body, { status, headers }));
 }
 
 function addFromSettings(headers: Record<string, string>, exchange: RequestContext, object: Version): void {
