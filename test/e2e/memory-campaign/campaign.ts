@@ -3,16 +3,17 @@
 // A round prepares the data of its loads, runs the loads at once, and then checks the idle nodes against the ledger.
 // The same three nodes serve all rounds, so that whatever they leak adds up.
 
-import { seededRng } from "../../../src/kernel/rng.ts";
+import { type Rng, seededRng } from "../../../src/kernel/rng.ts";
 import { Crowd, type Surroundings } from "./crowd.ts";
 import { Datasets } from "./datasets.ts";
 import { send } from "./http.ts";
 import { type Address, Ledger } from "./ledger.ts";
 import { Lifetime } from "./lifetime.ts";
-import type { Stage } from "./load.ts";
+import type { Session, Stage } from "./load.ts";
 import type { Peaks } from "./memory-limit.ts";
 import { killedAtLimit, NODE_NAMES, type Node, Nodes } from "./nodes.ts";
 import { forEach, Operator } from "./operator.ts";
+import { SILENCE_MS } from "./pace.ts";
 import { type Draw, describeMix, type Mix, mixesOf, type PlanOptions } from "./plan.ts";
 import { put, recordAt, remove } from "./records.ts";
 import { Fingerprint, jsonValue, MIB, VALUE_BYTES_MAX } from "./values.ts";
@@ -146,7 +147,7 @@ class Campaign {
       const crowd = new Crowd(draw);
       const stage = this.#stageOf(mix, draw, crowd.size);
       const session = await draw.load.prepare(stage);
-      clients.push({ name: draw.name, crowd, run: (surroundings) => crowd.run(session, stage.rng, surroundings) });
+      clients.push({ name: draw.name, crowd, session, rng: stage.rng });
     }
     for (const draw of mix.inBackground)
       jobs.push({ name: draw.name, run: await draw.load.prepare(this.#stageOf(mix, draw, 0)) });
@@ -161,7 +162,7 @@ class Campaign {
       this.#successes.set(name, successes + (this.#successes.get(name) ?? 0));
     };
     const startedMs = performance.now();
-    const crowds = Promise.all(clients.map(({ run }) => run(surroundings)));
+    const crowds = Promise.all(clients.map(({ crowd, session, rng }) => crowd.run(session, rng, surroundings)));
     const work = Promise.all(
       jobs.map(async ({ name, run }) => {
         await round.pause(roundMs / 4);
@@ -175,10 +176,20 @@ class Campaign {
     await Promise.race([crowds, grace.pause(roundMs / 2)]);
     grace.end();
     await Promise.all([crowds, work]);
-    for (const { name, crowd } of clients) {
-      count(name, crowd.served);
-      print(`  = ${crowd}`);
+    for (const load of clients) {
+      print(`  = ${load.crowd}`);
+      if (load.crowd.served === 0) await this.#serveAlone(load, surroundings);
+      count(load.name, load.crowd.served);
     }
+  }
+
+  /** Overload may keep all clients of a load waiting. But a load that the idle nodes refuse has tested nothing. */
+  async #serveAlone({ name, crowd, session, rng }: PreparedClients, surroundings: Surroundings): Promise<void> {
+    const round = new Lifetime(this.#life);
+    void round.pause(SILENCE_MS).then(() => round.end());
+    await crowd.runUntilServed(session, rng, { ...surroundings, round, grace: round });
+    round.end();
+    if (crowd.served === 0) this.#fail(`${name}: no client was served, even without other loads`);
   }
 
   #stageOf({ round, restartable }: Mix, { name, bytes, isInHome, seed }: Draw<unknown>, clients: number): Stage {
@@ -261,7 +272,14 @@ class Campaign {
   }
 }
 
+interface PreparedClients {
+  readonly name: string;
+  readonly crowd: Crowd;
+  readonly session: Session;
+  readonly rng: Rng;
+}
+
 interface Prepared {
-  readonly clients: { name: string; crowd: Crowd; run: (surroundings: Surroundings) => Promise<void> }[];
+  readonly clients: PreparedClients[];
   readonly jobs: { name: string; run: () => Promise<void> }[];
 }

@@ -24,6 +24,7 @@ export class Crowd {
   readonly #paces: readonly Pace[];
   /** The accepted setbacks, by their description. */
   readonly #setbacks = new Map<string, number>();
+  #onServed: () => void = () => {};
 
   constructor(draw: ClientDraw) {
     this.#draw = draw;
@@ -38,6 +39,14 @@ export class Crowd {
   async run(session: Session, rng: Rng, surroundings: Surroundings): Promise<void> {
     await Promise.all(
       this.#paces.map((pace, index) => this.#runClient(session, { pace, index, rng: rng.fork() }, surroundings)),
+    );
+  }
+
+  /** Runs only the first two clients, which keep up, and ends the round when one of them is served. */
+  async runUntilServed(session: Session, rng: Rng, surroundings: Surroundings): Promise<void> {
+    this.#onServed = () => surroundings.round.end();
+    await Promise.all(
+      [0, 1].map((index) => this.#runClient(session, { pace: "fast", index, rng: rng.fork() }, surroundings)),
     );
   }
 
@@ -56,6 +65,7 @@ export class Crowd {
     const spreadMs = SPACING_MS * this.size;
     const served = (): void => {
       this.served += 1;
+      this.#onServed();
     };
     const next = async (): Promise<boolean> => {
       served();

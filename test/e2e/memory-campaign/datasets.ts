@@ -9,7 +9,7 @@ import { putBatch, type RecordKey, recordAt } from "./records.ts";
 import { jsonValue, KIB, MIB, VALUE_BYTES_MAX } from "./values.ts";
 
 /** Readers share a few datasets, because filling one for each round would take most of the time. */
-const SHARED_SIZES = [1, 100, 5_000, 100_000, VALUE_BYTES_MAX];
+const SHARED_SIZES = [1, 100, 5_000, 100_000, 1_000_000, VALUE_BYTES_MAX];
 const BATCH_ITEMS = 250;
 
 export interface Dataset {

@@ -6,10 +6,11 @@ import type { Dataset } from "../datasets.ts";
 import { discard, jsonBody, send } from "../http.ts";
 import { type Client, type ClientLoad, CONNECTIONS_MAX, type Stage } from "../load.ts";
 import { Setback } from "../setbacks.ts";
-import { MIB, VALUE_BYTES_MAX } from "../values.ts";
+import { MIB } from "../values.ts";
 import { writerAndFollowers } from "./streams.ts";
 
-const SQL = { bytesMax: VALUE_BYTES_MAX, needs512: true } as const;
+/** A row of a table has at most 1 MiB, with its key. */
+const SQL = { bytesMax: 1_000_000, needs512: true } as const;
 /** Below the limit of 8 MiB. */
 const RESULT_BYTES_MAX = 7 * MIB;
 const LIVE_QUERIES_MAX = 100;
