@@ -1,7 +1,7 @@
-import { asPaced } from "../../../runtime/env/responses.ts";
 import { BYTES_TYPE, type FileManifest } from "../../../db/api.ts";
 import { InputError } from "../../../kernel/assert.ts";
 import { ProblemError } from "../../../kernel/problem-error.ts";
+import { asPaced } from "../../../runtime/env/responses.ts";
 import { isNotModified, notModified } from "../../listener/read-conditions.ts";
 import type { HttpRequest } from "../../listener/request.ts";
 import { addSandbox } from "../../listener/sandbox.ts";

@@ -1,6 +1,6 @@
-import { asPaced } from "../../../runtime/env/responses.ts";
 import { concatBytes } from "../../../kernel/bytes.ts";
 import type { BufferedResponse } from "../../../runtime/env/env.ts";
+import { asPaced } from "../../../runtime/env/responses.ts";
 import { notModified } from "../../listener/read-conditions.ts";
 import { addSandbox } from "../../listener/sandbox.ts";
 import { attributesOf } from "../lifecycle/due.ts";

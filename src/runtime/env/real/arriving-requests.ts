@@ -6,7 +6,7 @@ import { LARGE_BODY_BYTES } from "../responses.ts";
 // client sends, even if the handler has refused the body. A request that is refused here costs little more than its connection.
 
 /** Measured with slow uploads: the Request, its streams, the handler's state and the last chunk. */
-const REQUEST_BYTES = 64 * 2 ** 10;
+export const REQUEST_BYTES: number = 64 * 2 ** 10;
 /** These requests may always take this share of the account, so that their handlers can let them wait for room. */
 const GRANTED_SHARE = 1 / 8;
 /** Beyond that, those with large bodies leave this share free. Otherwise none of them might have room to finish. */
@@ -22,6 +22,7 @@ export class ArrivingRequests {
 
   /** Counts a request until its body has arrived or its response has ended. Returns false if it doesn't fit. */
   admit(incoming: IncomingMessage, outgoing: ServerResponse): boolean {
+    if (incoming.destroyed) return true; // it may have closed already
     const { bytesMax } = this.#account;
     const claim = this.#account.claim("requests");
     const isSmall = Number(incoming.headers["content-length"]) <= LARGE_BODY_BYTES;

@@ -45,6 +45,7 @@ import * as receipts from "../../../../src/replica/idempotency/receipts.ts";
 import * as secondReplica from "../../../../src/replica/peers/second-replica.ts";
 import * as cellWeight from "../../../../src/replica/rows/cell-weight.ts";
 import * as writeJobs from "../../../../src/replica/write/jobs.ts";
+import * as arrivingRequests from "../../../../src/runtime/env/real/arriving-requests.ts";
 import { bytes, count, days, hours, millis, minutes, percent, seconds } from "./format.ts";
 import type { Section } from "./section.ts";
 import { defaultOf, shareOfHeap } from "./values.ts";
@@ -83,12 +84,16 @@ memory minus 32 MiB.`,
         `${percent(shareOfHeap("requestWeight"))} of the heap; at least ${bytes(memorySizes.REQUEST_WEIGHT)} with a memory limit of 776 MiB or more; at least ${count(requestLimits.WEIGHT_PER_BODY_BYTE)} times \`limits.body_bytes\` if you raise that`,
         "413 `body-too-large`",
       ],
-      ["memory of all requests at a node", "the same", "503 `overloaded`; an import waits up to 13 s"],
-      ["memory of one line of an import", "as much as all requests at the node", "`line-too-large`"],
       [
-        "bytes of all large bodies that a node holds",
-        `the memory of all requests; twice that with a memory limit of ${bytes(memorySizes.AMPLE_MEMORY_BYTES)} or more`,
-        "503 `overloaded`",
+        "memory of all requests at a node, with their bodies",
+        "what other work leaves of the node's account",
+        "503 `overloaded`; an import waits up to 13 s",
+      ],
+      ["memory of one line of an import", "as much as one request", "`line-too-large`"],
+      [
+        "memory of a request whose body is still arriving",
+        `${bytes(arrivingRequests.REQUEST_BYTES)} besides the body`,
+        "503 `overloaded`; the connection is closed if the body doesn't end soon",
       ],
       [
         "memory of the stored records that an atomic batch changes, if there are several",

@@ -1,0 +1,55 @@
+import { once } from "node:events";
+import { connect } from "node:net";
+import { expect, onTestFinished, test, vi } from "vitest";
+import type { Log } from "../../../src/runtime/env/env.ts";
+import { REQUEST_BYTES } from "../../../src/runtime/env/real/arriving-requests.ts";
+import { makeRealEnv } from "../../../src/runtime/env/real/env.ts";
+
+const silentLog: Log = { info() {}, warn() {}, error() {}, debug() {}, child: () => silentLog };
+const PATIENCE = { timeout: 20_000 };
+
+/** A server of a node with 256 MiB, whose handler waits for each body. */
+async function smallServer() {
+  const { network, account } = makeRealEnv({ log: silentLog, memoryBytes: 256 * 2 ** 20 });
+  const limits = { requestTimeoutMs: 60_000, headerBytes: 4_096, connections: 1_000 };
+  const handler = (request: Request) =>
+    request.arrayBuffer().then(
+      ({ byteLength }) => new Response(String(byteLength)),
+      () => new Response(null, { status: 400 }),
+    );
+  const listener = await network.serveHttp({ host: "127.0.0.1", port: 0 }, handler, limits);
+  onTestFinished(() => listener.close());
+  const begin = (bodyBytes: number) => {
+    const socket = connect(listener.local.port, "127.0.0.1").on("error", () => {});
+    onTestFinished(() => void socket.destroy());
+    socket.write(`PUT / HTTP/1.1\r\nHost: a\r\nContent-Length: ${bodyBytes}\r\n\r\n`);
+    return socket;
+  };
+  const counted = () => (account.bytesMax - account.freeBytes("requests")) / REQUEST_BYTES;
+  return { account, begin, counted };
+}
+
+test("a request counts until its body has arrived, or its client has left", async () => {
+  const { begin, counted } = await smallServer();
+  const [finishing, leaving] = [begin(2), begin(2)];
+  await vi.waitFor(() => expect(counted()).toBe(2), PATIENCE);
+  finishing.write("ab");
+  await vi.waitFor(() => expect(counted()).toBe(1), PATIENCE);
+  leaving.destroy();
+  await vi.waitFor(() => expect(counted()).toBe(0), PATIENCE);
+});
+
+test("stalled uploads leave half of the account, and further ones are refused and closed", async () => {
+  const { account, begin, counted } = await smallServer();
+  const fitting = Math.floor(account.bytesMax / 2 / REQUEST_BYTES) + 1;
+  for (let i = 0; i < fitting; i++) begin(1_000_000);
+  await vi.waitFor(() => expect(counted()).toBe(fitting), PATIENCE);
+
+  const refused = begin(1_000_000);
+  expect((await refused.toArray()).join("")).toMatch(/^HTTP\/1.1 503 .*retry-after: 1.*"type":"overloaded"/s);
+
+  const small = begin(2);
+  await vi.waitFor(() => expect(counted()).toBe(fitting + 1), PATIENCE);
+  small.write("ab");
+  expect(String(await once(small, "data"))).toMatch(/^HTTP\/1.1 200 /);
+});
