@@ -70,7 +70,10 @@ export function send({ node, pace, round, grace }: Caller, call: Call): Promise<
   writeAt(pace, outgoing, body, () => outgoing.end());
   return promise.finally(() => {
     forget();
-    if (!incoming?.readableEnded || !outgoing.writableFinished) outgoing.destroy();
+    if (incoming?.readableEnded && outgoing.writableFinished) return;
+    // After an orderly close, the node would still have to respond. Thousands of abandoned requests would keep it busy for many minutes.
+    if (outgoing.socket?.connecting === false) outgoing.socket.resetAndDestroy();
+    outgoing.destroy();
   });
 }
 

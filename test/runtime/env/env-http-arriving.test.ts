@@ -1,3 +1,4 @@
+import { execFileSync } from "node:child_process";
 import { once } from "node:events";
 import { connect } from "node:net";
 import { expect, onTestFinished, test, vi } from "vitest";
@@ -53,3 +54,23 @@ test("stalled uploads leave half of the account, and further ones are refused an
   small.write("ab");
   expect(String(await once(small, "data"))).toMatch(/^HTTP\/1.1 200 /);
 });
+
+test.runIf(process.platform === "linux")(
+  "a request whose client has reset the connection before it was accepted isn't started (skipped unless on Linux)",
+  async () => {
+    const { network } = makeRealEnv({ log: silentLog, clientThreads: 0 });
+    const paths: string[] = [];
+    const handler = ({ url }: Request) => new Response(String(paths.push(new URL(url).pathname)));
+    const limits = { requestTimeoutMs: 60_000, headerBytes: 4_096, connections: 10 };
+    const listener = await network.serveHttp({ host: "127.0.0.1", port: 0 }, handler, limits);
+    onTestFinished(() => listener.close());
+    const { port } = listener.local;
+
+    // This process accepts nothing until the client has ended.
+    const client = `const socket = require("node:net").connect(${port}, "127.0.0.1");
+      socket.write("GET /abandoned HTTP/1.1\\r\\nHost: a\\r\\n\\r\\n", () => socket.resetAndDestroy());`;
+    execFileSync(process.execPath, ["-e", client]);
+    await (await fetch(`http://127.0.0.1:${port}/awaited`)).text();
+    expect(paths).toEqual(["/awaited"]);
+  },
+);

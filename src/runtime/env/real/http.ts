@@ -33,7 +33,7 @@ import { type ConnectionState, FastPathConnection, type FastPathParts } from "./
 import { closing, isHttp2, isTooLarge, makeHttp2, PROTOCOLS, socketOf } from "./http2.ts";
 import { detectTls } from "./https.ts";
 import { DOT_SEGMENT } from "./llhttp.ts";
-import { bindError, localAddress, unmapped } from "./node-types.ts";
+import { bindError, listenOptions, localAddress, unmapped } from "./node-types.ts";
 import { SocketThread } from "./socket-thread/socket-thread.ts";
 import type { Certificates } from "./tls.ts";
 import { TrafficMeter } from "./traffic.ts";
@@ -188,7 +188,7 @@ async function listenHere({ local, server, connections, limits, certificates, lo
     certificates.renew(server, () => certificates.forClients);
   }
   try {
-    server.listen({ host: local.host, port: local.port, exclusive: true });
+    server.listen(listenOptions(local));
     await once(server, "listening");
   } catch (error) {
     throw bindError(local, error as NodeJS.ErrnoException);
@@ -282,6 +282,8 @@ function takeConnections(
     handOver,
   };
   server.removeAllListeners(event).on(event, (socket: Socket) => {
+    // The client has reset the connection while it waited to be accepted. Its request can still be read, but nobody would get the response.
+    if (!socket.remoteAddress) return void socket.destroy();
     if (isHttp2(socket)) return takeHttp2(socket);
     if (parts && FastPathConnection.take(socket, parts)) return;
     connections.add(socket);

@@ -1,4 +1,4 @@
-import type { AddressInfo, Socket } from "node:net";
+import type { AddressInfo, ListenOptions, Socket } from "node:net";
 import { InputError, InternalError } from "../../../kernel/assert.ts";
 import { type Address, formatAddress } from "../env.ts";
 
@@ -13,6 +13,14 @@ export function plainBytes(buffer: Buffer): Uint8Array {
 /** Can something be sent to this port? Addresses also come from the network, so a bad one is an ordinary failure. */
 export function isPort(port: number): boolean {
   return Number.isInteger(port) && port > 0 && port < 65_536;
+}
+
+/** Node accepts one connection in each turn of its event loop, so those of a burst wait at a busy node. Beyond Node's default of 511,
+ *  the system would drop or reset them. This is the default of `limits.connections`, and the most that Linux allows by default. */
+const BACKLOG = 4_096;
+
+export function listenOptions({ host, port }: Address): ListenOptions {
+  return { host, port, exclusive: true, backlog: BACKLOG };
 }
 
 export function localAddress(info: AddressInfo | string | null): Address {

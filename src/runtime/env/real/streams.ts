@@ -6,7 +6,7 @@ import { assert } from "../../../kernel/assert.ts";
 import { type Address, formatAddress, type Listener, type Log, type Stream, type StreamHandlers } from "../env.ts";
 import { attemptsWithin } from "./address-attempts.ts";
 import { detectTls } from "./https.ts";
-import { bindError, isPort, localAddress, plainBytes, remoteAddress } from "./node-types.ts";
+import { bindError, isPort, listenOptions, localAddress, plainBytes, remoteAddress } from "./node-types.ts";
 import { type Certificates, peerVerifierOf, UNTRUSTED } from "./tls.ts";
 import { TrafficMeter } from "./traffic.ts";
 
@@ -51,7 +51,7 @@ export async function listenWith(
     take(socket);
   });
   try {
-    server.listen({ host: local.host, port: local.port, exclusive: true });
+    server.listen(listenOptions(local));
     await once(server, "listening");
   } catch (error) {
     throw bindError(local, error as NodeJS.ErrnoException);

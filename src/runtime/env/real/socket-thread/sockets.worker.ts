@@ -5,7 +5,7 @@ import { present } from "../../../../kernel/assert.ts";
 import type { Address } from "../../env.ts";
 import { detectTls } from "../https.ts";
 import { FastPathParser } from "../llhttp.ts";
-import { localAddress } from "../node-types.ts";
+import { listenOptions, localAddress } from "../node-types.ts";
 import { releaseMemoryWhenQuiet } from "../release-memory.ts";
 import { withSharedReadBuffer } from "../shared-read-buffer.ts";
 import { BatchReader, BatchWriter, CREDIT_BYTES, costOf, EVENT, WINDOW_BYTES } from "./batches.ts";
@@ -179,6 +179,6 @@ server.on("close", () => process.exit());
 port.on("message", (batch: ArrayBuffer) => {
   for (const event = new BatchReader(batch); event.next();) onEvent(event);
 });
-server.listen({ host: setup.local.host, port: setup.local.port, exclusive: true });
+server.listen(listenOptions(setup.local));
 
 releaseMemoryWhenQuiet();
