@@ -2,6 +2,7 @@ import { execFileSync } from "node:child_process";
 import { once } from "node:events";
 import { connect } from "node:net";
 import { expect, onTestFinished, test, vi } from "vitest";
+import { WebSocket } from "ws";
 import type { Log } from "../../../src/runtime/env/env.ts";
 import { REQUEST_BYTES } from "../../../src/runtime/env/real/arriving-requests.ts";
 import { makeRealEnv } from "../../../src/runtime/env/real/env.ts";
@@ -74,3 +75,35 @@ test.runIf(process.platform === "linux")(
     expect(paths).toEqual(["/awaited"]);
   },
 );
+
+test("a WebSocket's incomplete message counts, and one that doesn't fit closes its socket", async () => {
+  const { network, account } = makeRealEnv({ log: silentLog, memoryBytes: 256 * 2 ** 20 });
+  const limits = { requestTimeoutMs: 60_000, headerBytes: 4_096, connections: 10, messageBytes: 2 ** 26 };
+  const sizes: number[] = [];
+  const listener = await network.serveHttp(
+    { host: "127.0.0.1", port: 0 },
+    () => new Response(),
+    limits,
+    undefined,
+    async () => (socket) => socket.open({ onMessage: ({ length }) => sizes.push(length), onClose() {} }),
+  );
+  onTestFinished(() => listener.close());
+  const used = () => account.bytesMax - account.freeBytes("requests");
+  const client = new WebSocket(`ws://127.0.0.1:${listener.local.port}`).on("error", () => {});
+  onTestFinished(() => client.terminate());
+  await once(client, "open");
+  const piece = Buffer.alloc(2 ** 20);
+
+  client.send(piece, { fin: false });
+  await vi.waitFor(() => expect(used()).toBeGreaterThanOrEqual(2 * piece.length), PATIENCE);
+  client.send(piece);
+  await vi.waitFor(() => expect(sizes).toEqual([2 * piece.length]), PATIENCE);
+  expect(used()).toBeLessThan(100);
+
+  const others = account.claim("background");
+  others.resize(account.bytesMax);
+  client.send(piece, { fin: false });
+  expect((await once(client, "close"))[0]).toBe(1013);
+  others.release();
+  await vi.waitFor(() => expect(used()).toBe(0), PATIENCE);
+});

@@ -132,7 +132,7 @@ export async function serveRealHttp(
     });
   });
   const closeSockets =
-    sockets && takeSockets(server, (request, socket) => sockets(request, by(socket)), limits, failed);
+    sockets && takeSockets(server, (request, socket) => sockets(request, by(socket)), limits, unsent.account, failed);
   if (limits.takesParts) deferContinue(server);
   server.on("clientError", refuse);
   const takeHttp2 = makeHttp2({

@@ -3,12 +3,18 @@ import type { Socket } from "node:net";
 import type { Duplex } from "node:stream";
 import { type RawData, WebSocket, WebSocketServer } from "ws";
 import type { BufferedRequest, BufferedResponse, HttpLimits, MessageSocket, SocketHandler } from "../env.ts";
+import type { MemoryAccount } from "../memory-account.ts";
 
 // WebSocket upgrades for the Env's HTTP server.
 
 const MESSAGE_BYTES = 2 ** 20;
 /** Proxies close connections that are idle for a minute. A client that is silent from one ping to the next counts as gone. */
 const PING_EVERY_MS = 25_000;
+/** One read from a socket is never refused, because it may consist of small messages. */
+const GRANTED_BYTES = 2 ** 16;
+/** A message exists as the pieces that have arrived, and joined. */
+const MESSAGE_COPIES = 2;
+const FRAME_HEADER_BYTES_MAX = 14;
 const NOTHING = new Uint8Array(0);
 
 /** How long clients may take to acknowledge the close frame when the node stops, or needs their memory. */
@@ -35,6 +41,7 @@ export function takeSockets(
   server: Server,
   onUpgrade: UpgradeHandler,
   limits: HttpLimits,
+  account: MemoryAccount,
   failed: (error: unknown) => BufferedResponse,
 ): () => void {
   const open = new Set<WebSocket>();
@@ -56,6 +63,7 @@ export function takeSockets(
         sockets.handleUpgrade(request, stream, head, (socket) => {
           open.add(socket);
           socket.on("close", () => open.delete(socket));
+          countArriving(socket, stream, account);
           decision(messagesOf(socket));
         });
       }
@@ -92,6 +100,31 @@ function refuse(stream: Duplex, { status, headers, body }: BufferedResponse): vo
   const lines = Object.entries(headers).map(([name, value]) => `${name}: ${value}\r\n`);
   stream.write(`HTTP/1.1 ${status} ${STATUS_CODES[status]}\r\n${lines.join("")}`);
   stream.end(Buffer.concat([Buffer.from(`content-length: ${bytes.length}\r\nconnection: close\r\n\r\n`), bytes]));
+}
+
+/** Counts the bytes that the library keeps until their message is complete. The socket is closed if they don't fit. */
+function countArriving(socket: WebSocket, stream: Duplex, account: MemoryAccount): void {
+  const claim = account.claim("requests");
+  let bytes = 0;
+  const onData = ({ length }: Buffer): void => {
+    bytes += length;
+    if (bytes <= GRANTED_BYTES) claim.resize(MESSAGE_COPIES * bytes);
+    if (claim.tryResize(MESSAGE_COPIES * bytes)) return;
+    stream.off("data", onData);
+    socket.pause();
+    socket.close(TRY_AGAIN_LATER, "this node has no memory for your message now: connect again");
+    setTimeout(() => socket.terminate(), CLOSE_GRACE_MS).unref();
+  };
+  const onTaken = (data: RawData): void => {
+    bytes = Math.max(0, bytes - bytesOf(data).length - FRAME_HEADER_BYTES_MAX);
+    claim.resize(Math.min(claim.bytes, MESSAGE_COPIES * bytes));
+  };
+  stream.prependListener("data", onData);
+  socket.on("message", onTaken).on("ping", onTaken).on("pong", onTaken);
+  socket.on("close", () => {
+    stream.off("data", onData);
+    claim.release();
+  });
 }
 
 function messagesOf(socket: WebSocket): MessageSocket {
