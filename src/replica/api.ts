@@ -1,4 +1,4 @@
-import type { Cell, Dot, Entry, Layout } from "../../crdt/index.ts";
+import type { Cell, Dot, Layout } from "../../crdt/index.ts";
 import type { ActorId, NodeId, Region } from "../kernel/ids.ts";
 import type {
   JournalFilter,
@@ -18,6 +18,7 @@ import type { ChangedKeys, FeedPosition } from "./read/changed-keys.ts";
 import type { DocumentStore } from "./read/documents.ts";
 import type { ReplicaEvent } from "./read/event-bus.ts";
 import type { HistoryFloors } from "./read/history-floors.ts";
+import type { LoggedWrite } from "./read/logged-writes.ts";
 import type { VectorSummaries } from "./read/vector-summaries.ts";
 import type { WriterSums } from "./read/writer-sums.ts";
 import type { KeyReservations } from "./reservations/key-reservations.ts";
@@ -160,8 +161,8 @@ export interface ReplicaApi {
   readonly deletedValues: { find(key: RowKey, deleteId: string): Promise<readonly Cell[]> };
   /** Whoever shows old values from `writes`, `deletion` or `documents.all` must leave out those that this hides. */
   readonly historyFloors: Pick<HistoryFloors, "hidesWrite">;
-  /** The entries that wrote these dots of a partition; null where the log was truncated. */
-  writes(partition: number, dots: readonly Dot[]): Promise<readonly (Entry | null)[]>;
+  /** The entries that wrote these dots of a partition, in the order of the dots. */
+  writes(partition: number, dots: readonly Dot[]): AsyncIterable<LoggedWrite>;
 
   /** Lists changed keys for a listener: those that changed since what it had seen, or from now on.
    *  @param more the rest of the listener's position, as it was reported at another node */

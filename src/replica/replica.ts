@@ -1,4 +1,4 @@
-import type { Dot, Entry, Layout, VersionVector } from "../../crdt/index.ts";
+import type { Dot, Layout, VersionVector } from "../../crdt/index.ts";
 import { isMarkKey } from "../kernel/device-mark-keys.ts";
 import type { ActorId, NodeId, Region } from "../kernel/ids.ts";
 import { nextTurn } from "../runtime/async/sleep.ts";
@@ -41,7 +41,7 @@ import { ForwardedReads } from "./read/forwarded-reads.ts";
 import { HistoryFloors } from "./read/history-floors.ts";
 import { LastDeletes } from "./read/last-deletes.ts";
 import { hasSums, type LogEnd, seenAtDots, seenAtSums } from "./read/log-positions.ts";
-import { readWrites } from "./read/reader.ts";
+import { type LoggedWrite, readWrites } from "./read/logged-writes.ts";
 import { StoredRecords } from "./read/stored-records.ts";
 import { VectorSummaries } from "./read/vector-summaries.ts";
 import type { WriterSums } from "./read/writer-sums.ts";
@@ -344,7 +344,7 @@ export class Replica implements ReplicaApi {
     return readIntactJournal(store, env.log, filter, (record) => this.historyFloors.hidesJournalRecord(record));
   }
 
-  writes(partition: number, dots: readonly Dot[]): Promise<(Entry | null)[]> {
+  writes(partition: number, dots: readonly Dot[]): AsyncIterable<LoggedWrite> {
     return readWrites(this.#parts.store, partition, dots);
   }
 

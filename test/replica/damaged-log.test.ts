@@ -42,7 +42,7 @@ describe("a damaged record of the log", () => {
   async function history(eu: Replica, partition: number): Promise<void> {
     const [[actor] = []] = eu.status().partitions[partition]?.vector.entries() ?? [];
     const dots = [1, 2, 3].map((seq) => ({ actor: present(actor, "it wrote"), seq }));
-    expect((await eu.writes(partition, dots)).map((entry) => entry?.first)).toEqual([1, undefined, 3]);
+    expect(await Array.fromAsync(eu.writes(partition, dots), ({ entry }) => entry?.first)).toEqual([1, undefined, 3]);
   }
 
   it("is left out of a history, which keeps the sound records", () => onBoth(history));

@@ -19,6 +19,7 @@ const END: Readonly<Record<HistoryResponse["end"], string>> = {
   "log-cut":
     "this node's log begins here: older changes were removed (replication.history), or their bucket was dropped",
   limit: "there is more: raise --limit",
+  "too-large": "there is more, but it doesn't fit into this node's memory",
 };
 
 export function historyCommand(): Command {

@@ -7,6 +7,7 @@ import { type ReadResult, readJournalRecord } from "../../replica/api.ts";
 import type { JournalRecord, RowKey } from "../../storage/store.ts";
 import type { Context } from "../context.ts";
 import { type LocalShard, vectorView } from "../local-shard.ts";
+import { OLD_VALUES_SHARE } from "../records/log-walk.ts";
 import { shownDeletion } from "../records/shown-deletion.ts";
 import { dotView, policyView } from "../records/views.ts";
 import { idIn } from "../tokens/conflict-ids.ts";
@@ -38,13 +39,12 @@ export async function explainKey(local: LocalShard, context: Context, key: RowKe
   if (view?.lacksDocument) ({ read, recordView: view } = await local.loadDocuments(key, { read, recordView: view }));
   const policy = view?.policy ?? local.policies.of(key.bucket, key.key);
   const dots = explainRow(read.row, policy);
-  const writes = await local.replica.writes(
-    read.partition,
-    dots.slice(0, WRITES_LOOKED_UP).map(({ cell }) => cell.dot),
+  const lookedUp = dots.slice(0, WRITES_LOOKED_UP).map(({ cell }) => cell.dot);
+  const requests = await Array.fromAsync(
+    local.replica.writes(read.partition, lookedUp),
+    ({ entry }) => entry?.requestId,
   );
-  const journal = await Array.fromAsync(local.replica.journal({ key, limit: JOURNAL_RECORDS }), (record) =>
-    journalView(local, record),
-  );
+  const journal = await journalViews(local, key);
   return {
     bucket: key.bucket,
     key: key.key,
@@ -60,7 +60,7 @@ export async function explainKey(local: LocalShard, context: Context, key: RowKe
     expires: view?.valueExpires,
     dots: dots.map(({ cell, isShown, why }, i) => ({
       ...dotView(local, cell.dot, cell.stamp),
-      request: writes[i]?.requestId,
+      request: requests[i],
       path: cell.path.length > 0 ? cell.path : undefined,
       ...cellView(cell),
       shown: isShown,
@@ -102,6 +102,18 @@ async function deletionView(local: LocalShard, key: RowKey, partition: number): 
   if (!deletion) return null;
   const { author, node, atMs, reason } = deletion;
   return { author, node, region: local.replica.owners.regions.get(node) ?? null, time: rfc3339(atMs), reason };
+}
+
+/** The newest records of the key's journal, as far as their values fit into memory. */
+async function journalViews(local: LocalShard, key: RowKey): Promise<View[]> {
+  const views: View[] = [];
+  let bytes = 0;
+  for await (const record of local.replica.journal({ key, limit: JOURNAL_RECORDS })) {
+    bytes += record.body.length;
+    if (views.length > 0 && bytes > OLD_VALUES_SHARE * local.env.account.bytesMax) break;
+    views.push(journalView(local, record));
+  }
+  return views;
 }
 
 function journalView(local: LocalShard, record: JournalRecord): View {

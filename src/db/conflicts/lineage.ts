@@ -8,7 +8,7 @@ import { InputError } from "../../kernel/assert.ts";
 import { equalBytes, utf8 } from "../../kernel/bytes.ts";
 import { isJsonType } from "../../kernel/content-types.ts";
 import type { LocalShard } from "../local-shard.ts";
-import { walk } from "../records/history.ts";
+import { walkLog } from "../records/log-walk.ts";
 import { dotView } from "../records/views.ts";
 import { isObject, parseToStore, toJson, type View } from "../values/json.ts";
 import { cellView } from "../values/typed-values.ts";
@@ -31,7 +31,8 @@ export interface PlaceProposal {
 }
 
 export async function lineageOf(local: LocalShard, partition: number, conflict: Conflict): Promise<Lineage> {
-  const ancestry = await walk(local, partition, (writes) => ancestryOf(conflict, writes));
+  const { found, isFull } = await walkLog(local, partition, (writes) => ancestryOf(conflict, writes));
+  const ancestry: Ancestry = isFull && found.why === "log-cut" ? { ...found, why: "too-far" } : found;
   const isKnown = ancestry.base !== null || ancestry.why === "nothing-before";
   const proposal = isKnown && conflict.kind === "siblings" ? proposalOf(conflict, ancestry.base) : null;
   return { ancestry, proposal };

@@ -1,6 +1,6 @@
-import type { Content, DotKey, Entry } from "../../../crdt/index.ts";
+import type { Content, Entry } from "../../../crdt/index.ts";
 import { addedCells, dotKey } from "../../../crdt/index.ts";
-import { historyOf, type Walked, type Writes } from "../../core/conflicts/ancestry.ts";
+import { historyOf } from "../../core/conflicts/ancestry.ts";
 import type { RowKey } from "../../storage/store.ts";
 import { mustBeReadable } from "../consistency/readiness.ts";
 import type { Context } from "../context.ts";
@@ -8,6 +8,7 @@ import type { LocalShard } from "../local-shard.ts";
 import type { View } from "../values/json.ts";
 import { rfc3339 } from "../values/rfc3339.ts";
 import { cellView } from "../values/typed-values.ts";
+import { walkLog } from "./log-walk.ts";
 import { shownDeletion } from "./shown-deletion.ts";
 import { dotView } from "./views.ts";
 
@@ -35,27 +36,14 @@ export async function readHistory(
   const { row, partition } = await local.replica.read(key);
   const deletion = (await shownDeletion(local, key, partition))?.entry;
   const live = [...row.cells.values()];
-  const { entries, end } = await walk(local, partition, (writes) =>
+  const { found, isFull } = await walkLog(local, partition, (writes) =>
     historyOf(live, deletion ? [deletion] : [], writes, limit),
   );
-  return { ...key, writes: entries.map((entry) => writeView(local, entry)), end };
-}
-
-/** Runs `step` until it returns a result. Each run also gets the log entries that the previous run requested. Entries of a dropped
- *  bucket count as truncated. */
-export async function walk<T>(local: LocalShard, partition: number, step: (writes: Writes) => Walked<T>): Promise<T> {
-  const writes = new Map<DotKey, Entry | null>();
-  for (;;) {
-    const walked = step(writes);
-    if ("found" in walked) return walked.found;
-    const { wanted } = walked;
-    const entries = await local.replica.writes(partition, wanted);
-    for (const [i, dot] of wanted.entries()) {
-      const entry = entries[i];
-      const isShown = entry && !local.replica.historyFloors.hidesWrite(entry.bucket, partition, dot);
-      writes.set(dotKey(dot), isShown ? entry : null);
-    }
-  }
+  return {
+    ...key,
+    writes: found.entries.map((entry) => writeView(local, entry)),
+    end: isFull ? "too-large" : found.end,
+  };
 }
 
 function writeView(local: LocalShard, entry: Entry): View {

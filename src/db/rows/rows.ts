@@ -41,7 +41,7 @@ export type Writer = { readonly caller: Context["caller"]; readonly id: Context[
 const PAGE = { limit: 500, maxBytes: 2 ** 20 };
 /** As long as a read of the HTTP API waits for other nodes. */
 const LEVEL_MS = 3_000;
-/** Entries of the log that are read at a time. */
+/** Dots that are looked up in the log at a time. */
 const ENTRIES_AT_ONCE = 64;
 
 /** The rows of one replica at this node. Callers call `meetReadLevel` once before the reads that answer a client. */
@@ -145,7 +145,7 @@ export class Rows {
         for (let done = from; done < to; done += ENTRIES_AT_ONCE) {
           const length = Math.min(ENTRIES_AT_ONCE, to - done);
           const dots = Array.from({ length }, (_, i) => ({ actor, seq: done + 1 + i }));
-          for (const entry of await replica.writes(partition, dots)) {
+          for await (const { entry } of replica.writes(partition, dots)) {
             if (!entry) return Number.POSITIVE_INFINITY;
             if (entry.bucket === bucket && entry.key === key) writes.add(`${actor}:${entry.first}`);
           }

@@ -1,8 +1,6 @@
 import {
-  type Dot,
   decodeEntry,
   decodeRow,
-  type Entry,
   hashKey,
   leafOf,
   partitionOf,
@@ -320,18 +318,4 @@ function scanWithoutMarks(store: Pick<Store, "scanKeys">, range: KeyRange): Prom
     if (first !== 0) return first < 0 ? reads : reads.slice(0, first);
     return store.scanKeys({ ...range, after: PAST_MARKS });
   });
-}
-
-/** The entries that wrote these dots of a partition, in their order; null where the log doesn't reach back so far. */
-export function readWrites(
-  store: Pick<Store, "readLogOf">,
-  partition: number,
-  dots: readonly Dot[],
-): Promise<(Entry | null)[]> {
-  return Promise.all(
-    dots.map(async ({ actor, seq }) => {
-      const [record] = await store.readLogOf(partition, actor, seq, 1, 1);
-      return record && record.first <= seq ? decodeEntry(record.body) : null;
-    }),
-  );
 }

@@ -5,6 +5,7 @@ import {
   applyEntry,
   EMPTY_ROW,
   emptyPartition,
+  encodeEntry,
   encodeRow,
   HLC_ZERO,
   hashKey,
@@ -41,6 +42,7 @@ import type {
 import { checkGrowth, checkRequest, checkRowSize } from "../../../src/replica/limits/admission.ts";
 import { Durability } from "../../../src/replica/peers/durability.ts";
 import { ChangedKeys } from "../../../src/replica/read/changed-keys.ts";
+import type { LoggedWrite } from "../../../src/replica/read/logged-writes.ts";
 import { VectorSummaries } from "../../../src/replica/read/vector-summaries.ts";
 import { ReplicaSet } from "../../../src/replica/types/replica-set.ts";
 import { VectorWaiters, Waiters } from "../../../src/replica/types/waiters.ts";
@@ -370,10 +372,13 @@ export class MemoryReplica implements ReplicaApi {
     return this.#openings.count().reduce((sum, { open }) => sum + open, 0);
   }
 
-  async writes(partition: number, dots: readonly Dot[]): Promise<readonly (Entry | null)[]> {
+  async *writes(partition: number, dots: readonly Dot[]): AsyncGenerator<LoggedWrite> {
     const wrote = ({ actor, seq }: Dot, entry: Entry): boolean =>
       entry.actor === actor && entry.first <= seq && seq <= lastSeq(entry) && this.#at(entry).partition === partition;
-    return dots.map((dot) => this.log.find((entry) => wrote(dot, entry)) ?? null);
+    for (const dot of dots) {
+      const entry = this.log.find((one) => wrote(dot, one)) ?? null;
+      yield { dot, entry, bytes: entry ? encodeEntry(entry).length : 0 };
+    }
   }
 
   hashOf({ bucket, key }: RowKey): Uint8Array {

@@ -182,6 +182,6 @@ export const history = z
         replaced: z.array(z.string()),
       }),
     ),
-    end: z.enum(["beginning", "log-cut", "limit"]),
+    end: z.enum(["beginning", "log-cut", "limit", "too-large"]),
   })
   .openapi("KeyHistory");

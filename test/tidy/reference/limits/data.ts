@@ -28,6 +28,7 @@ import * as eventQueue from "../../../../src/db/event-queue.ts";
 import * as recordsBatch from "../../../../src/db/records/batch.ts";
 import * as deviceMarks from "../../../../src/db/records/device-marks.ts";
 import * as editNames from "../../../../src/db/records/edits/names.ts";
+import * as logWalk from "../../../../src/db/records/log-walk.ts";
 import * as requestLimits from "../../../../src/db/request-limits.ts";
 import * as tokensFeeds from "../../../../src/db/tokens/feeds.ts";
 import * as tokensSessions from "../../../../src/db/tokens/sessions.ts";
@@ -99,6 +100,11 @@ memory minus 32 MiB.`,
         "memory of the stored records that an atomic batch changes, if there are several",
         `${percent(shareOfHeap("rowsWeight"))} of the heap: 175,000 values with \`--max-old-space-size=256\`, and 48,000 with a memory limit of 256 MiB`,
         "413 `body-too-large`",
+      ],
+      [
+        "old values that are loaded for a record's history, for its explanation, or for the base of a conflict",
+        `${percent(logWalk.OLD_VALUES_SHARE)} of the node's account`,
+        'older writes are left out; a history has `end: "too-large"`',
       ],
       ["nesting of JSON", `${count(valuesJson.MAX_JSON_DEPTH)} levels`, "400 `too-deep`"],
       ["fields that a merge patch changes", count(defaultOf("limits.ops_per_request")), "`limits.ops_per_request`"],
