@@ -66,6 +66,12 @@ it("a script that exceeds a limit is stopped and writes nothing, and the next sc
     expect(JSON.stringify(deep)).toBe(`${"[".repeat(64)}"-ERR reached lua stack limit"${"]".repeat(64)}`);
   }));
 
+it("a reply of 100,000 items is within a script's limits", () =>
+  atOneNode(async (client) => {
+    const reply = await client.send(evalOf("local t = {} for i = 1, 100000 do t[i] = i end return t"));
+    expect(reply).toEqual(Array.from({ length: 100_000 }, (_, at) => at + 1));
+  }));
+
 it("the clock stops a script whose steps are slow", async () => {
   let nowMs = 0;
   const clock = { monotonicMs: () => nowMs, wallMs: () => nowMs };
