@@ -28,6 +28,8 @@ export type ExcuseKind =
   | "follower-keeps-lost-write"
   | "quorum-read-misses"
   | "bounded-read-misses"
+  // A later increment has rewritten its node's sums without the counts that a lost reset had cancelled.
+  | "increment-carries-lost-reset"
   // The amount of a lost write lives on in a later state of its share.
   | "share-carries-lost-write"
   // What was moved to or from a lost share stays moved.

@@ -4,6 +4,7 @@ import { isCovered } from "./disk-state.ts";
 import type { Excuses } from "./excuses.ts";
 import type { KeyId, Violations } from "./history.ts";
 import type { Ledger } from "./ledger.ts";
+import { resetsCarriedBy } from "./lost-resets.ts";
 import { carriedByShares, lostWithShares } from "./lost-shares.ts";
 import { sameSet } from "./naive.ts";
 import { type Copy, type NamedRequest, NamedTwin } from "./named.ts";
@@ -43,9 +44,15 @@ export function checkNamed(
     const problem = differenceOf(twin.shown(kept), kept, sum, record.values);
     if (problem === null) continue;
     const lost = lostDuplicates(copies, kept);
-    const isExplained = differenceOf(twin.shown(kept, new Set(lost.values())), kept, sum, record.values) === null;
-    if (!isExplained || ![...lost.keys()].every((write) => violations.excuses.forLost("duplicate-not-removed", write)))
-      violations.add("one request, one value", `${id} at ${record.node}: ${problem}`);
+    const resets = resetsCarriedBy(keptWrites(id, node, ledger), copies);
+    const cancelled = twin.sum(kept) - twin.sum([...kept, ...resets.map(({ carried }) => carried)]);
+    const { excuses } = violations;
+    const isExcused =
+      (differenceOf(twin.shown(kept, new Set(lost.values())), kept, sum, record.values) === null &&
+        lost.keys().every((write) => excuses.forLost("duplicate-not-removed", write))) ||
+      (differenceOf(twin.shown(kept), kept, sum - cancelled, record.values) === null &&
+        resets.every(({ reset }) => excuses.forLost("increment-carries-lost-reset", reset)));
+    if (!isExcused) violations.add("one request, one value", `${id} at ${record.node}: ${problem}`);
   }
 }
 
