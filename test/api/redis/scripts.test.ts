@@ -138,6 +138,12 @@ it("seeds beyond 32 bits give different numbers, cjson reads 1,000 levels, and N
     ).toEqual(["\0\0\x01\x02", 2_000, 1, "-NOSCRIPT No matching script. Please use EVAL."]);
   }));
 
+it("a reply of 100,000 items is within a script's limits", () =>
+  atOneNode(async (client) => {
+    const reply = await client.send(evalOf("local t = {} for i = 1, 100000 do t[i] = i end return t"));
+    expect(reply).toEqual(Array.from({ length: 100_000 }, (_, at) => at + 1));
+  }));
+
 it("the clock stops a script whose steps are slow", async () => {
   let nowMs = 0;
   const clock = { monotonicMs: () => nowMs, wallMs: () => nowMs };
