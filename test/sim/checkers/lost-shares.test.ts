@@ -4,12 +4,11 @@ import { dotKey } from "../../../crdt/index.ts";
 import { parseActorId } from "../../../src/kernel/ids.ts";
 import type { Written } from "./disk-state.ts";
 import { carriedByShares, forkOfShare, lostWithShares } from "./lost-shares.ts";
+import { STAMP } from "./written-kit.ts";
 
 const [eu, us] = ["eu@o8uixynj.8fba100a", "us@o8uixyqq.8cd1864e"].map(
   (actor): Dot => ({ actor: parseActorId(actor), seq: 1 }),
 ) as [Dot, Dot];
-
-const STAMP = { hlc: { ms: 1, counter: 0 }, author: "", reason: "", suspect: false };
 
 /** A node began a share of 5, and moved this much between it and another's. */
 function share(

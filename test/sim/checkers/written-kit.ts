@@ -4,7 +4,7 @@ import type { Written } from "./disk-state.ts";
 
 // Writes of one record for the tests of checkers, with only the members that these checkers read.
 
-const STAMP = { hlc: { ms: 1, counter: 0 }, author: "", reason: "", suspect: false };
+export const STAMP = { hlc: { ms: 1, counter: 0 }, author: "", reason: "", suspect: false };
 export const KEY = { bucket: "b", key: "k" };
 
 export function dotOf(node: string, run: number, seq: number): Dot {
