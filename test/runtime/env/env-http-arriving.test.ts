@@ -1,18 +1,23 @@
 import { execFileSync } from "node:child_process";
 import { once } from "node:events";
+import { mkdtempSync, rmSync } from "node:fs";
+import { connect as connectHttp2 } from "node:http2";
 import { connect } from "node:net";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { WebSocket } from "ws";
 import type { Log } from "../../../src/runtime/env/env.ts";
 import { REQUEST_BYTES } from "../../../src/runtime/env/real/arriving-requests.ts";
 import { makeRealEnv } from "../../../src/runtime/env/real/env.ts";
+import { writeCertificate } from "./certificate-kit.ts";
 
 const silentLog: Log = { info() {}, warn() {}, error() {}, debug() {}, child: () => silentLog };
 const PATIENCE = { timeout: 20_000 };
 
 /** A server of a node with 256 MiB, whose handler waits for each body. */
-async function smallServer() {
-  const { network, account } = makeRealEnv({ log: silentLog, memoryBytes: 256 * 2 ** 20 });
+async function smallServer(tls?: Awaited<ReturnType<typeof writeCertificate>>["tls"]) {
+  const { network, account } = makeRealEnv({ log: silentLog, memoryBytes: 256 * 2 ** 20, ...(tls && { tls }) });
   const limits = { requestTimeoutMs: 60_000, headerBytes: 4_096, connections: 1_000 };
   const handler = (request: Request) =>
     request.arrayBuffer().then(
@@ -28,7 +33,7 @@ async function smallServer() {
     return socket;
   };
   const counted = () => (account.bytesMax - account.freeBytes("requests")) / REQUEST_BYTES;
-  return { account, begin, counted };
+  return { account, begin, counted, port: listener.local.port };
 }
 
 test("a request counts until its body has arrived, or its client has left", async () => {
@@ -54,6 +59,30 @@ test("stalled uploads leave half of the account, and further ones are refused an
   await vi.waitFor(() => expect(counted()).toBe(fitting + 1), PATIENCE);
   small.write("ab");
   expect(String(await once(small, "data"))).toMatch(/^HTTP\/1.1 200 /);
+});
+
+test("uploads over HTTP/2 count too, and a refusal leaves their connection open", async () => {
+  const folder = mkdtempSync(join(tmpdir(), "starling-arriving-"));
+  onTestFinished(() => rmSync(folder, { recursive: true }));
+  const { tls, ca } = await writeCertificate(folder);
+  const { account, counted, port } = await smallServer(tls);
+  const sessions = Array.from({ length: 6 }, () => connectHttp2(`https://127.0.0.1:${port}`, { ca }));
+  onTestFinished(() => {
+    for (const session of sessions) session.destroy();
+  });
+  const begin = (index: number, bodyBytes: number) =>
+    sessions[index % sessions.length]!.request({ ":method": "PUT", "content-length": bodyBytes }).on("error", () => {});
+  const fitting = Math.floor(account.bytesMax / 2 / REQUEST_BYTES) + 1;
+  for (let i = 0; i < fitting; i++) begin(i, 1_000_000);
+  await vi.waitFor(() => expect(counted()).toBe(fitting), PATIENCE);
+
+  const refused = begin(0, 1_000_000);
+  const closed = new Promise((resolve) => refused.resume().once("close", resolve));
+  expect(await once(refused, "response")).toContainEqual(expect.objectContaining({ ":status": 503 }));
+  await closed;
+
+  expect((await begin(0, 2).end("ab").toArray()).join("")).toBe("2");
+  await vi.waitFor(() => expect(counted()).toBe(fitting), PATIENCE);
 });
 
 test.runIf(process.platform === "linux")(

@@ -1,4 +1,4 @@
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { mkdtempSync, rmSync } from "node:fs";
 import {
   type ClientHttp2Session,
   type ClientHttp2Stream,
@@ -10,8 +10,8 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import type { Listener, Log } from "../../../src/runtime/env/env.ts";
-import { issue, makeAuthority, makeKeyPair } from "../../../src/security/pki/authority.ts";
 import { tries } from "../../e2e/tried-clients.ts";
+import { writeCertificate } from "./certificate-kit.ts";
 import { makeRealEnv } from "./listener-env.ts";
 
 // The client port with certificates, asked by HTTP/2 as browsers do: all in one connection.
@@ -28,12 +28,7 @@ let listener: Listener;
 let session: ClientHttp2Session;
 
 beforeAll(async () => {
-  const authority = await makeAuthority("birds");
-  const { privateKey, publicKey } = makeKeyPair();
-  const tls = { cert: join(folder, "crt"), key: join(folder, "key"), ca: join(folder, "ca") };
-  writeFileSync(tls.key, privateKey);
-  writeFileSync(tls.cert, await issue(authority, { node: "n1", publicKey, hosts: [], lifeMs: 86_400_000 }));
-  writeFileSync(tls.ca, authority.certificate);
+  const { tls, ca } = await writeCertificate(folder);
   const { network } = makeRealEnv({ log: silentLog, tls });
   listener = await network.serveHttp(
     { host: "127.0.0.1", port: 0 },
@@ -46,7 +41,7 @@ beforeAll(async () => {
     { requestTimeoutMs: 300, headerBytes: HEADER_BYTES, connections: 1 },
     async () => ({ status: 500, headers: {}, body: "HTTP/1.1 only" }),
   );
-  session = connect(`https://127.0.0.1:${listener.local.port}`, { ca: authority.certificate });
+  session = connect(`https://127.0.0.1:${listener.local.port}`, { ca });
 });
 afterAll(async () => {
   session.destroy();

@@ -34,7 +34,8 @@ export class ArrivingRequests {
       if (claim.bytes > 0) this.#count -= 1;
       claim.release();
     };
-    incoming.once("close", release);
+    // A request of HTTP/2 closes only with its response.
+    incoming.once("end", release).once("close", release);
     outgoing.once("close", release);
     return true;
   }

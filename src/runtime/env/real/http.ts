@@ -118,15 +118,20 @@ export async function serveRealHttp(
         unsent.addRest(incoming, outgoing),
       );
   };
+  const admit = (incoming: IncomingMessage, outgoing: ServerResponse): boolean => {
+    // The stream of a Request copies each piece.
+    noteGarbage(incoming, limits.takesParts ? 1 : 2);
+    const fits = arriving.admit(incoming, outgoing);
+    if (!fits) refuseBody(incoming, outgoing);
+    return fits;
+  };
   server.on("request", (incoming: IncomingMessage, outgoing: ServerResponse) => {
     connections.begin(incoming.socket, outgoing);
     answerLater(() => {
       if (incoming.complete) takeBody(incoming);
       else {
         watchBody(incoming, limits.requestTimeoutMs);
-        // The stream of a Request copies each piece.
-        noteGarbage(incoming, limits.takesParts ? 1 : 2);
-        if (!arriving.admit(incoming, outgoing)) return refuseBody(incoming, outgoing);
+        if (!admit(incoming, outgoing)) return;
       }
       handleRequest(incoming, outgoing);
     });
@@ -142,6 +147,7 @@ export async function serveRealHttp(
     stalledMs: STALLED_MS,
     add: (socket) => connections.add(socket),
     isClosing: () => connections.isClosing,
+    admit,
     answer: handleRequest,
   });
   takeConnections(

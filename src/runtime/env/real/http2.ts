@@ -49,12 +49,14 @@ export interface Http2Parts {
   readonly stalledMs: number;
   readonly add: (socket: Socket) => ConnectionState;
   readonly isClosing: () => boolean;
+  /** For a request with a body. Returns false if it has refused the request. */
+  readonly admit: (incoming: IncomingMessage, outgoing: ServerResponse) => boolean;
   readonly answer: (incoming: IncomingMessage, outgoing: ServerResponse) => void;
 }
 
 /** Serves connections whose clients chose HTTP/2. Their requests look like those of Node's HTTP/1.1 server. */
 export function makeHttp2(parts: Http2Parts): (socket: Socket) => void {
-  const { limits, accountBytes, idleMs, stalledMs, add, isClosing, answer } = parts;
+  const { limits, accountBytes, idleMs, stalledMs, add, isClosing, admit, answer } = parts;
   const server = createServer({
     settings: {
       maxConcurrentStreams: STREAMS_MAX,
@@ -69,7 +71,9 @@ export function makeHttp2(parts: Http2Parts): (socket: Socket) => void {
     watchBody(incoming, limits.requestTimeoutMs);
     const { stream } = incoming;
     // The library accepts HTTP/2 objects too, but its types only name those of HTTP/1.1.
-    const begin = (): void => answer(incoming as unknown as IncomingMessage, outgoing as unknown as ServerResponse);
+    const exchange = [incoming, outgoing] as unknown as [IncomingMessage, ServerResponse];
+    if (!stream.endAfterHeaders && !admit(...exchange)) return;
+    const begin = (): void => answer(...exchange);
     const queue = stream.session && queues.get(stream.session);
     if (queue) queue.take(stream, begin);
     else begin();
