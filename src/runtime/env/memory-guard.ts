@@ -15,6 +15,9 @@ const MEASURE_BYTES = MIB;
 const COLLECT_SHARE = 0.62;
 /** The process must have grown by this part of the limit since the last collection. Lower: more pauses. */
 const GROWTH_SHARE = 1 / 32;
+/** Or its buffers must have grown by this part. The allocator keeps the space of freed buffers, so new ones don't enlarge
+ *  the process until they have filled that space. If only the process's growth counted, it would rise with each collection. */
+const BUFFER_GROWTH_SHARE = 1 / 16;
 /** Above this part, the excess is overhead. The rest is for the program's files, and for the SQL process. */
 const EXCESS_SHARE = 0.72;
 /** The allocator may keep freed memory for reuse, which looks like overhead. So half of the account always stays usable. */
@@ -26,6 +29,8 @@ export interface GuardedProcess {
   readonly limitBytes: number;
   /** The memory that the system can't take from the process without ending it. */
   usedBytes(): number;
+  /** The size of all buffers and strings outside the heap, dead or alive. */
+  bufferBytes(): number;
   /** Collects all garbage. */
   collect(): void;
 }
@@ -39,6 +44,7 @@ export class MemoryGuard {
   #releasedBytes = 0;
   /** The least that the process has used since the last collection. */
   #leastBytes = 0;
+  #leastBufferBytes = 0;
   #timer: Timer | null = null;
 
   constructor(process: GuardedProcess, account: MemoryAccount, timers: Timers) {
@@ -58,8 +64,12 @@ export class MemoryGuard {
     this.#grantedBytes = 0;
     const { limitBytes } = this.#process;
     const usedBytes = this.#measure();
-    if (usedBytes > COLLECT_SHARE * limitBytes && usedBytes > this.#leastBytes + GROWTH_SHARE * limitBytes)
-      this.#collect();
+    const bufferBytes = this.#process.bufferBytes();
+    this.#leastBufferBytes = Math.min(this.#leastBufferBytes, bufferBytes);
+    const hasGrown =
+      usedBytes > this.#leastBytes + GROWTH_SHARE * limitBytes ||
+      bufferBytes > this.#leastBufferBytes + BUFFER_GROWTH_SHARE * limitBytes;
+    if (hasGrown && usedBytes > COLLECT_SHARE * limitBytes) this.#collect();
   }
 
   #measure(): number {
@@ -72,6 +82,7 @@ export class MemoryGuard {
     this.#process.collect();
     this.#releasedBytes = 0;
     this.#leastBytes = this.#process.usedBytes();
+    this.#leastBufferBytes = this.#process.bufferBytes();
     this.#timer ??= this.#timers.after(SETTLE_MS, () => this.#chargeOverhead());
   }
 

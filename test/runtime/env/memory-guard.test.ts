@@ -6,13 +6,14 @@ import { makeTestEnv } from "../../api/http/test-env.ts";
 const MIB = 2 ** 20;
 
 /** A process of 256 MiB, in which each request leaves three times its size as garbage. */
-function guarded(liveMib: number) {
+function guarded(liveMib: number, { keepsFreedSpace = false } = {}) {
   const { env, advance } = makeTestEnv();
   const account = new MemoryAccount({ accountBytes: 52 * MIB, reserveBytes: 0 });
   const size = { liveMib, garbageMib: 0, peakMib: 0, collections: 0 };
   const collect = (): void => void Object.assign(size, { garbageMib: 0, collections: size.collections + 1 });
-  const usedBytes = (): number => (size.liveMib + size.garbageMib) * MIB;
-  new MemoryGuard({ limitBytes: 256 * MIB, usedBytes, collect }, account, env.timers);
+  const usedBytes = (): number => (keepsFreedSpace ? size.peakMib : size.liveMib + size.garbageMib) * MIB;
+  const bufferBytes = (): number => size.garbageMib * MIB;
+  new MemoryGuard({ limitBytes: 256 * MIB, usedBytes, bufferBytes, collect }, account, env.timers);
   const serve = (requests: number): void => {
     for (let i = 0; i < requests; i++) {
       const claim = account.claim("requests");
@@ -30,6 +31,12 @@ test("garbage is collected before it fills the memory, and not after each reques
   serve(200);
   expect(size.peakMib).toBeLessThan(170);
   expect(size.collections).toBeLessThan(20);
+});
+
+test("a process whose allocator keeps the space of freed buffers doesn't grow with each collection", () => {
+  const { size, serve } = guarded(100, { keepsFreedSpace: true });
+  serve(1_000);
+  expect(size.peakMib).toBeLessThan(170);
 });
 
 test("a process that stays too large accepts less work, but at least half, and all again once it has shrunk", () => {

@@ -1,4 +1,5 @@
 import { openSync, readSync } from "node:fs";
+import { getHeapStatistics } from "node:v8";
 import { AMPLE_MEMORY_BYTES, MEMORY_BYTES_MIN } from "../../../kernel/memory-sizes.ts";
 import { processStatusFile } from "../../../platform.ts";
 import type { Env } from "../env.ts";
@@ -11,7 +12,8 @@ export function guardProcess({ memory, account, timers }: Pick<Env, "memory" | "
   const limitBytes = Math.max(MEMORY_BYTES_MIN, memory.limitBytes);
   const statusFile = processStatusFile();
   const usedBytes = statusFile === null ? process.memoryUsage.rss : anonymousBytesReader(statusFile);
-  new MemoryGuard({ limitBytes, usedBytes, collect: collectAll }, account, timers);
+  const bufferBytes = (): number => getHeapStatistics().external_memory;
+  new MemoryGuard({ limitBytes, usedBytes, bufferBytes, collect: collectAll }, account, timers);
 }
 
 /** Linux can drop the pages of mapped files, such as the program, so they don't count. */
