@@ -5,6 +5,8 @@ import { once } from "node:events";
 import type { Campaign, Outcome } from "./campaign.ts";
 
 const PROGRAM = "test/e2e/memory-campaign/main.ts";
+/** As in `npm run memory`. */
+const BUNDLE = "dist/bundle/main.js";
 /** A round takes about a minute. */
 const ROUNDS = 2;
 
@@ -25,6 +27,7 @@ async function runProgram(root: string, args: readonly string[]): Promise<Outcom
   // The hunt kills a worker's process group. Outside that group, the program sees its channel close, and removes its cgroups.
   const child = fork(PROGRAM, args, {
     cwd: root,
+    env: { ...process.env, E2E_MAIN: BUNDLE },
     execArgv: [],
     detached: true,
     stdio: ["ignore", "ignore", "pipe", "ipc"],
