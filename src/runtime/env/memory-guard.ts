@@ -22,7 +22,7 @@ const BUFFER_GROWTH_SHARE = 1 / 16;
 const EXCESS_SHARE = 0.72;
 /** The allocator may keep freed memory for reuse, which looks like overhead. So half of the account always stays usable. */
 const OVERHEAD_SHARE = 1 / 2;
-/** Buffers are freed by a background thread, shortly after a collection. */
+/** Background threads return the freed pages of the heap shortly after a collection. */
 const SETTLE_MS = 100;
 
 export interface GuardedProcess {

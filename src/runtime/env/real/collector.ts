@@ -24,6 +24,11 @@ export function collectAll(): void {
   collect("major");
 }
 
+/** V8 otherwise frees dead buffers in a background thread, which may fall far behind on a busy machine. */
+export function freeBuffersWhileCollecting(): void {
+  setFlagsFromString("--no-concurrent-array-buffer-sweeping");
+}
+
 /** After each scavenge, V8 decides whether to start marking the whole heap. The first flag makes it start. The second
  *  makes that collection compact the heap, shrink the young generation and return free pages to the system. */
 const SHRINK_FLAGS = ["stress-incremental-marking", "optimize-for-size"];
