@@ -120,10 +120,11 @@ export class Pace {
 
   /** To be called at each tick. Returns true if the client is behind.
    *  @param done the bytes that the client has moved so far
-   *  @param due how many it has to move in all */
-  tick(done: number, due: number): boolean {
+   *  @param due how many it has to move in all
+   *  @param isExcused true if the time since the last tick doesn't count */
+  tick(done: number, due: number, isExcused = false): boolean {
     if (done >= this.#goal) [this.#goal, this.#ticks] = [Math.min(due, done + PACE.bytes), 0];
-    return this.#ticks++ * TICK_MS >= PACE.ms;
+    return !isExcused && this.#ticks++ * TICK_MS >= PACE.ms;
   }
 
   /** The client has finished what was due. */

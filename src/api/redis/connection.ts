@@ -63,6 +63,8 @@ export class RedisConnection implements Connection, Holder {
   #takenBytes = 0;
   #reportedBytes = 0;
   #receivedBytes = 0;
+  /** The output that the stream had been given at the last tick. */
+  #offeredBytes = 0;
   #turnEndMs = 0;
   #isBusy = false;
   #isPaused = false;
@@ -128,10 +130,13 @@ export class RedisConnection implements Connection, Holder {
     if (this.#isClosed) return false;
     this.#write();
     this.#settle();
-    const { sentBytes, unreadBytes } = this.#output;
+    const { sentBytes, writtenBytes, unreadBytes } = this.#output;
     if (this.#isBusy || this.#admittedBytes <= SMALL_BYTES) this.#sending.reset();
     const isSlowSender = this.#sending.tick(this.#receivedBytes, Number.POSITIVE_INFINITY);
-    return this.#reading.tick(sentBytes, sentBytes + unreadBytes) || isSlowSender;
+    // A busy node passes on only a piece in each turn of its event loop. That is not the fault of a client that takes each piece.
+    const hasTakenAll = sentBytes >= this.#offeredBytes;
+    this.#offeredBytes = writtenBytes;
+    return this.#reading.tick(sentBytes, sentBytes + unreadBytes, hasTakenAll) || isSlowSender;
   }
 
   /** Closes the connection without waiting for the client to read. */

@@ -52,6 +52,11 @@ export class OutputQueue {
     this.#stream = stream;
   }
 
+  /** The bytes that the stream has been given. */
+  get writtenBytes(): number {
+    return this.#written;
+  }
+
   get unreadBytes(): number {
     return this.#end + this.#text.length - this.sentBytes;
   }

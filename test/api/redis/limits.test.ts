@@ -1,5 +1,6 @@
-import { describe, expect, it } from "vitest";
+import { describe, expect, it, vi } from "vitest";
 import { CommandReader } from "../../../src/api/redis/command-reader.ts";
+import { ConnectionMemory } from "../../../src/api/redis/connection-memory.ts";
 import type { Scope } from "../../../src/api/redis/database-commands.ts";
 import { globOf } from "../../../src/api/redis/glob.ts";
 import { Keyspace } from "../../../src/api/redis/keyspace.ts";
@@ -361,6 +362,25 @@ describe("in an account of 12 MiB", () => {
       expect(closed).toEqual([]);
       expect(await client.send(["MGET", ...times(10, "k")])).toHaveLength(10);
       expect([closed.length, client.isClosed]).toEqual([2, false]);
+    }));
+
+  it("a client that takes all it gets isn't closed because a busy node sends little", () =>
+    withSmallAccount(async (c, { closed, fill }) => {
+      const client = await connect(c, "eu");
+      await client.send(["SET", "k", VALUE]);
+      let isTurnDue = true;
+      using _pieces = vi.spyOn(ConnectionMemory.prototype, "pieceBytes", "get").mockImplementation(() => {
+        if (!isTurnDue) return 0;
+        isTurnDue = false;
+        void c.kernel.sleep(200).then(() => (isTurnDue = true));
+        return 2 ** 16;
+      });
+      const reply = client.send(["MGET", ...times(8, "k")]);
+      await c.kernel.sleep(100);
+      const others = fill();
+      others.resize(others.bytes + MIB);
+      expect([(await reply) === "closed", closed]).toEqual([false, []]);
+      others.release();
     }));
 
   it("while others fill it, small commands work, and large ones are refused without a write", () =>
