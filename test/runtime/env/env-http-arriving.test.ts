@@ -1,3 +1,4 @@
+import { present } from "../../../src/kernel/assert.ts";
 import { execFileSync } from "node:child_process";
 import { once } from "node:events";
 import { mkdtempSync, rmSync } from "node:fs";
@@ -71,7 +72,7 @@ test("uploads over HTTP/2 count too, and a refusal leaves their connection open"
     for (const session of sessions) session.destroy();
   });
   const begin = (index: number, bodyBytes: number) =>
-    sessions[index % sessions.length]!.request({ ":method": "PUT", "content-length": bodyBytes }).on("error", () => {});
+    present(sessions[index % sessions.length], "the session").request({ ":method": "PUT", "content-length": bodyBytes }).on("error", () => {});
   const fitting = Math.floor(account.bytesMax / 2 / REQUEST_BYTES) + 1;
   for (let i = 0; i < fitting; i++) begin(i, 1_000_000);
   await vi.waitFor(() => expect(counted()).toBe(fitting), PATIENCE);

@@ -30,7 +30,7 @@ import { isPaced } from "../responses.ts";
 import { ArrivingRequests } from "./arriving-requests.ts";
 import { noteShortLived } from "./buffer-gc.ts";
 import { type ConnectionState, FastPathConnection, type FastPathParts } from "./http-fast-path.ts";
-import { closing, isHttp2, isTooLarge, makeHttp2, PROTOCOLS, socketOf } from "./http2.ts";
+import { closing, type Http2Parts, isHttp2, isTooLarge, makeHttp2, PROTOCOLS, socketOf } from "./http2.ts";
 import { detectTls } from "./https.ts";
 import { DOT_SEGMENT } from "./llhttp.ts";
 import { bindError, listenOptions, localAddress, unmapped } from "./node-types.ts";
@@ -78,7 +78,7 @@ export async function serveRealHttp(
   };
   const server = setLimits(certificates && !hasThread ? createSecureServer(options) : createServer(options), limits);
   const connections = new Connections();
-  const arriving = new ArrivingRequests(unsent.account);
+  const admit = admissionOf(new ArrivingRequests(unsent.account), limits);
   const answerLater = makeBatcher();
   const failed = (error: unknown): BufferedResponse => problemOf(error, log);
   const by = (socket: Socket): Connection => connectionOf(socket, certificates);
@@ -118,13 +118,6 @@ export async function serveRealHttp(
         unsent.addRest(incoming, outgoing),
       );
   };
-  const admit = (incoming: IncomingMessage, outgoing: ServerResponse): boolean => {
-    // The stream of a Request copies each piece.
-    noteGarbage(incoming, limits.takesParts ? 1 : 2);
-    const fits = arriving.admit(incoming, outgoing);
-    if (!fits) refuseBody(incoming, outgoing);
-    return fits;
-  };
   server.on("request", (incoming: IncomingMessage, outgoing: ServerResponse) => {
     connections.begin(incoming.socket, outgoing);
     answerLater(() => {
@@ -163,6 +156,17 @@ export async function serveRealHttp(
     return connections.close(port);
   };
   return { local: port.local, connections: port.connections, traffic: () => connections.meter.read(), close };
+}
+
+/** Returns a function that counts a request whose body is arriving, or refuses it and returns false. */
+function admissionOf(arriving: ArrivingRequests, limits: HttpLimits): Http2Parts["admit"] {
+  return (incoming, outgoing) => {
+    // The stream of a Request copies each piece.
+    noteGarbage(incoming, limits.takesParts ? 1 : 2);
+    const fits = arriving.admit(incoming, outgoing);
+    if (!fits) refuseBody(incoming, outgoing);
+    return fits;
+  };
 }
 
 interface PortParts {
