@@ -86,6 +86,7 @@ const STATUS = new Map<string, number>([
   ["unsupported-encoding", 415],
   ["lives-elsewhere", 421],
   ["unsupported-transfer-encoding", 501],
+  ["overloaded", 503],
   ["too-many-streams", 503],
   ["too-many-queries", 503],
   ["table-building", 503],

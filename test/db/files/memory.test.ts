@@ -3,6 +3,7 @@ import { Chunker } from "../../../src/db/objects/chunker.ts";
 import { BodyLease } from "../../../src/db/objects/object-bodies.ts";
 import type { RoutedChunks } from "../../../src/db/objects/routed-chunks.ts";
 import { Transfer, Transfers } from "../../../src/db/objects/transfers.ts";
+import { problemOf } from "../../../src/db/problems.ts";
 import { present } from "../../../src/kernel/assert.ts";
 import { ChunkTraffic } from "../../../src/replica/chunks/traffic.ts";
 import { MemoryAccount } from "../../../src/runtime/env/memory-account.ts";
@@ -18,7 +19,7 @@ const times = <T>(length: number, item: () => T): T[] => Array.from({ length }, 
 const outcomeOf = (work: Promise<unknown>): Promise<string> =>
   work.then(
     () => "done",
-    ({ slug }) => slug,
+    (error) => (problemOf(error)?.problem.status === 503 ? error.slug : `no 503: ${error}`),
   );
 
 /** A node with an account of 12 MiB, whose disk takes a second for each chunk. */

@@ -52,6 +52,8 @@ const STALLED_MS = 300_000;
 const CLOSE_GRACE_MS = 2_000;
 /** How long a refused client may take to read the refusal. */
 const REFUSAL_LINGER_MS = 500;
+/** How long a client whose body was refused may take to notice that. */
+const REFUSED_BODY_MS = 1_500;
 /** Connections dropped because of the limit are logged once in this interval, not once each. */
 const DROP_LOG_MS = 60_000;
 
@@ -503,11 +505,18 @@ function sendProblem(outgoing: ServerResponse, problem: Problem): void {
     .end(body);
 }
 
-/** A client that sends all of its body before it reads gets a moment for that. A slower one would hold memory for too long. */
+/** A client that sends all of its body before it reads gets a moment for that. Then the rest stays unread, because a busy node has no
+ *  time for it. The connection stays open a while longer: its reset may destroy a refusal that the client hasn't read yet. */
 function refuseBody(incoming: IncomingMessage, outgoing: ServerResponse): void {
   sendProblem(outgoing, OVERLOADED);
+  if ("stream" in incoming) return; // HTTP/2 ends the request by itself
   const { socket } = incoming;
-  setTimeout(() => incoming.complete || socket.destroy(), REFUSAL_LINGER_MS).unref();
+  const stopReading = (): void => {
+    if (incoming.complete) return;
+    socket.pause();
+    setTimeout(() => socket.destroy(), REFUSED_BODY_MS).unref();
+  };
+  setTimeout(stopReading, REFUSAL_LINGER_MS).unref();
 }
 
 function problemBody(problem: Problem): string {
