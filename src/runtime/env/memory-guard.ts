@@ -18,6 +18,8 @@ const GROWTH_SHARE = 1 / 32;
 /** Or its buffers must have grown by this part. The allocator keeps the space of freed buffers, so new ones don't enlarge
  *  the process until they have filled that space. If only the process's growth counted, it would rise with each collection. */
 const BUFFER_GROWTH_SHARE = 1 / 16;
+/** A full collection follows if a scavenge leaves more than this part of the growth. */
+const LEFT_SHARE = 3 / 4;
 /** Above this part, the excess is overhead. The rest is for the program's files, and for the SQL process. */
 const EXCESS_SHARE = 0.72;
 /** The allocator may keep freed memory for reuse, which looks like overhead. So half of the account always stays usable. */
@@ -31,6 +33,8 @@ export interface GuardedProcess {
   usedBytes(): number;
   /** The size of all buffers and strings outside the heap, dead or alive. */
   bufferBytes(): number;
+  /** Collects the young garbage, at a hundredth of the cost of `collect`. */
+  scavenge(): void;
   /** Collects all garbage. */
   collect(): void;
 }
@@ -62,14 +66,22 @@ export class MemoryGuard {
     else this.#grantedBytes += bytes;
     if (this.#grantedBytes < MEASURE_BYTES) return;
     this.#grantedBytes = 0;
+    if (!this.#hasGrown(1)) return;
+    this.#process.scavenge();
+    if (this.#hasGrown(LEFT_SHARE)) this.#collect();
+  }
+
+  /** Whether the process is large, and has used this part of the growth that is allowed between two collections. */
+  #hasGrown(part: number): boolean {
     const { limitBytes } = this.#process;
     const usedBytes = this.#measure();
     const bufferBytes = this.#process.bufferBytes();
     this.#leastBufferBytes = Math.min(this.#leastBufferBytes, bufferBytes);
-    const hasGrown =
-      usedBytes > this.#leastBytes + GROWTH_SHARE * limitBytes ||
-      bufferBytes > this.#leastBufferBytes + BUFFER_GROWTH_SHARE * limitBytes;
-    if (hasGrown && usedBytes > COLLECT_SHARE * limitBytes) this.#collect();
+    if (usedBytes <= COLLECT_SHARE * limitBytes) return false;
+    return (
+      usedBytes > this.#leastBytes + part * GROWTH_SHARE * limitBytes ||
+      bufferBytes > this.#leastBufferBytes + part * BUFFER_GROWTH_SHARE * limitBytes
+    );
   }
 
   #measure(): number {

@@ -6,14 +6,15 @@ import { makeTestEnv } from "../../api/http/test-env.ts";
 const MIB = 2 ** 20;
 
 /** A process of 256 MiB, in which each request leaves three times its size as garbage. */
-function guarded(liveMib: number, { keepsFreedSpace = false } = {}) {
+function guarded(liveMib: number, { keepsFreedSpace = false, diesYoung = false } = {}) {
   const { env, advance } = makeTestEnv();
   const account = new MemoryAccount({ accountBytes: 52 * MIB, reserveBytes: 0 });
   const size = { liveMib, garbageMib: 0, peakMib: 0, collections: 0 };
   const collect = (): void => void Object.assign(size, { garbageMib: 0, collections: size.collections + 1 });
   const usedBytes = (): number => (keepsFreedSpace ? size.peakMib : size.liveMib + size.garbageMib) * MIB;
   const bufferBytes = (): number => size.garbageMib * MIB;
-  new MemoryGuard({ limitBytes: 256 * MIB, usedBytes, bufferBytes, collect }, account, env.timers);
+  const scavenge = (): void => void (diesYoung && Object.assign(size, { garbageMib: 0 }));
+  new MemoryGuard({ limitBytes: 256 * MIB, usedBytes, bufferBytes, scavenge, collect }, account, env.timers);
   const serve = (requests: number): void => {
     for (let i = 0; i < requests; i++) {
       const claim = account.claim("requests");
@@ -37,6 +38,12 @@ test("a process whose allocator keeps the space of freed buffers doesn't grow wi
   const { size, serve } = guarded(100, { keepsFreedSpace: true });
   serve(1_000);
   expect(size.peakMib).toBeLessThan(170);
+});
+
+test("garbage that dies young needs no full collections", () => {
+  const { size, serve } = guarded(100, { diesYoung: true });
+  serve(200);
+  expect([size.peakMib < 170, size.collections]).toEqual([true, 0]);
 });
 
 test("a process that stays too large accepts less work, but at least half, and all again once it has shrunk", () => {

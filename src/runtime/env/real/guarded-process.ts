@@ -4,7 +4,7 @@ import { AMPLE_MEMORY_BYTES, MEMORY_BYTES_MIN } from "../../../kernel/memory-siz
 import { processStatusFile } from "../../../platform.ts";
 import type { Env } from "../env.ts";
 import { MemoryGuard } from "../memory-guard.ts";
-import { collectAll, freeBuffersWhileCollecting } from "./collector.ts";
+import { collectAll, freeBuffersWhileCollecting, scavenge } from "./collector.ts";
 
 /** Starts the memory guard of this process, unless its memory is ample. The process must run no other node. */
 export function guardProcess({ memory, account, timers }: Pick<Env, "memory" | "account" | "timers">): void {
@@ -14,7 +14,7 @@ export function guardProcess({ memory, account, timers }: Pick<Env, "memory" | "
   const usedBytes = statusFile === null ? process.memoryUsage.rss : anonymousBytesReader(statusFile);
   const bufferBytes = (): number => getHeapStatistics().external_memory;
   freeBuffersWhileCollecting();
-  new MemoryGuard({ limitBytes, usedBytes, bufferBytes, collect: collectAll }, account, timers);
+  new MemoryGuard({ limitBytes, usedBytes, bufferBytes, scavenge, collect: collectAll }, account, timers);
 }
 
 /** Linux can drop the pages of mapped files, such as the program, so they don't count. */
