@@ -2,16 +2,19 @@
 
 import type { Rng } from "../../../src/kernel/rng.ts";
 import type { Caller } from "./http.ts";
+import { wasLateSince } from "./lateness.ts";
 import type { Client, Session } from "./load.ts";
 import { NODE_NAMES, type Nodes } from "./nodes.ts";
 import { PACES, type Pace } from "./pace.ts";
 import type { ClientDraw } from "./plan.ts";
-import { isAccepted } from "./setbacks.ts";
+import { isAccepted, type Setback } from "./setbacks.ts";
 
 /** Clients arrive and return this far apart, so that a load sends at most 500 requests a second. */
 const SPACING_MS = 2;
 const PAUSE_MS_MIN = 40;
 const RETRY_MS = 1_000;
+/** A node closes a client at most this long after the client has fallen behind. */
+const BLAME_MS = 10_000;
 
 export interface Surroundings extends Pick<Caller, "round" | "grace"> {
   readonly nodes: Nodes;
@@ -80,12 +83,18 @@ export class Crowd {
         await session(client);
         if (!round.isOver) await next();
       } catch (error) {
-        if (!isAccepted(error, attempt, nodes.restart))
+        const isLate = pace === "fast" && wasLateSince(Math.max(attempt.beganMs, performance.now() - BLAME_MS));
+        if (!isAccepted(error, isLate ? { ...attempt, pace: "slow" } : attempt, nodes.restart))
           return onFailure(`${this.#draw.name}: a ${pace} client of ${node.name}: ${(error as Error).message}`);
-        const description = error.kind === "refused" ? `refused (${error.message})` : error.kind;
+        const description = describe(error, isLate);
         if (error.kind !== "cancelled") this.#setbacks.set(description, 1 + (this.#setbacks.get(description) ?? 0));
         await round.pause(RETRY_MS + rng.unit() * spreadMs);
       }
     }
   }
+}
+
+function describe({ kind, message }: Setback, isLate: boolean): string {
+  if (kind === "refused") return `refused (${message})`;
+  return kind === "closed" && isLate ? "closed while the clients' process was late" : kind;
 }
