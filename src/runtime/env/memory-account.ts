@@ -30,8 +30,9 @@ export type MemoryPart = keyof typeof MEMORY_PARTS;
 export const LASTING_SHARE: number = 2 / 3;
 /** A claim up to this size is small. */
 export const SMALL_CLAIM_BYTES: number = 2 ** 20;
-/** One step takes at most this part of the free memory, so that steps that begin together leave room for each other. */
-const STEP_SHARE = 1 / 4;
+/** One step takes at most this part of the free memory. Steps that begin together must leave room for each other, and for the copies
+ *  that the store makes of their rows. */
+const STEP_SHARE = 1 / 8;
 
 export interface PartUsage {
   readonly part: MemoryPart;
