@@ -250,6 +250,7 @@ export class Replica implements ReplicaApi {
     this.#parts.room.stop();
     this.#parts.catchUp.stop();
     await this.#parts.snapshots.stop();
+    this.#parts.pipeline.prepareStop();
     // The last job: whatever came after it would find the store closed.
     const last = async (): Promise<void> => {
       await this.#parts.gc.save();

@@ -149,6 +149,26 @@ describe("a node loads a few large records at a time", () => {
     }),
   );
 
+  it("and a stop doesn't wait for the remaining deletes, which it gets again", () =>
+    withRecords(["eu", "us"], HOUR_MS, async (cluster, stop) => {
+      await stop();
+      for (const key of KEYS) await cluster.at("us").write(del(key));
+      const { promise: isReceiving, resolve } = Promise.withResolvers<void>();
+      const { receive } = Pipeline.prototype;
+      vi.spyOn(Pipeline.prototype, "receive").mockImplementationOnce(function (this: Pipeline, entries) {
+        resolve();
+        return receive.call(this, entries);
+      });
+      await cluster.start("eu");
+      await isReceiving;
+      const stopping = cluster.at("eu");
+      await stop();
+      expect(stopping.status().records).toBeGreaterThan(KEYS.length / 2);
+      await cluster.start("eu");
+      await cluster.converged();
+      expect(await countRecords(cluster)).toBe(0);
+    }));
+
   it("when they have changed while it fetched a snapshot without them", () =>
     withRecords(["eu", "us", "ap"], 2_000, async (cluster, stop) => {
       await stop();

@@ -68,6 +68,7 @@ export class GroupCommit {
   readonly #work: JobWork;
   readonly #queue: Job[] = [];
   #running = false;
+  #isStopping = false;
   #failed: string | null = null;
   #arrived: (() => void) | null = null;
   /** Null between two commits. */
@@ -125,6 +126,12 @@ export class GroupCommit {
     for (const job of this.#queue.splice(0)) reject(job, new Unavailable("storage-failed", reason));
   }
 
+  /** From now on, refuses the parts of divided jobs for which no client waits. They may take minutes, and peers or background work
+   *  repeat them after a restart. */
+  prepareStop(): void {
+    this.#isStopping = true;
+  }
+
   async #run(): Promise<void> {
     try {
       // Check again after each pause, because jobs may have arrived since the last check.
@@ -176,7 +183,7 @@ export class GroupCommit {
         if (!forming || !isLate) await new Promise<void>((resolve) => this.#work.soon(resolve));
       }
       const jobs: BatchJob[] = lacksRoom ? [] : takeBatch(this.#queue, forming?.jobs, this.#jobsMax(previous, forming));
-      if (isRefused(jobs)) continue;
+      if (isRefused(jobs, this.#isStopping)) continue;
       if (jobs.length > 0) {
         forming ??= { batch: this.#work.begin(under?.batch ?? null), jobs: [], answers: [] };
         const outcome = await this.#plan(forming, jobs);
@@ -303,9 +310,15 @@ export class GroupCommit {
 }
 
 /** Rejects the part of a divided job that must not run any more. Such a part is always taken by itself. */
-function isRefused([job]: readonly BatchJob[]): boolean {
-  const refusal = job?.kind === "write" ? job.refusal?.() : undefined;
-  if (job && refusal) reject(job, refusal);
+function isRefused([job]: readonly BatchJob[], isStopping: boolean): boolean {
+  if (!job?.heavy) return false;
+  const isRepeated = job.kind === "entries" || (job.kind === "write" && job.isBackground);
+  if (isStopping && isRepeated) {
+    reject(job, new Unavailable("stopping", "this node is shutting down"));
+    return true;
+  }
+  const refusal = job.kind === "write" ? job.refusal?.() : undefined;
+  if (refusal) reject(job, refusal);
   return refusal !== undefined;
 }
 

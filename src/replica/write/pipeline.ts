@@ -248,6 +248,11 @@ export class Pipeline {
     return this.#loop.isIdle;
   }
 
+  /** See `GroupCommit.prepareStop`. */
+  prepareStop(): void {
+    this.#loop.prepareStop();
+  }
+
   /** Takes no more jobs, and refuses those that wait. */
   refuse(reason: string): void {
     this.rows.abandon();
