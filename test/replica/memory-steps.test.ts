@@ -169,6 +169,23 @@ describe("a node loads a few large records at a time", () => {
       expect(await countRecords(cluster)).toBe(0);
     }));
 
+  it("and refuses pushes while replication holds much memory, but still catches up", () =>
+    withRecords(["eu", "us"], HOUR_MS, async (cluster) => {
+      const others = account.claim("replication");
+      others.resize(ACCOUNT_BYTES / 2);
+      await cluster.at("us").write(put("pushed", "v"));
+      await cluster.kernel.sleep(300);
+      expect(await registersAt(cluster, "eu", "pushed")).toEqual([]);
+      await cluster.converged();
+      expect(await registersAt(cluster, "eu", "pushed")).toEqual(["v"]);
+
+      others.release();
+      await cluster.kernel.sleep(10_000);
+      await cluster.at("us").write(put("pushed", "w"));
+      await cluster.kernel.sleep(300);
+      expect(await registersAt(cluster, "eu", "pushed")).toEqual(["w"]);
+    }));
+
   it("when they have changed while it fetched a snapshot without them", () =>
     withRecords(["eu", "us", "ap"], 2_000, async (cluster, stop) => {
       await stop();

@@ -1,3 +1,4 @@
+import { Unavailable } from "../types/unavailable.ts";
 import { VersionVector } from "../../../crdt/index.ts";
 import { InputError } from "../../kernel/assert.ts";
 import { parseActorId } from "../../kernel/ids.ts";
@@ -110,8 +111,16 @@ export class InboundPeers implements PeerService {
   }
 }
 
+/** Peers push without asking, and each sizes its window by its own memory. So a node refuses pushes while replication holds this part of its
+ *  account. The peer then pushes again after its next round, and pulls go on meanwhile. */
+const PUSHES_SHARE = 1 / 3;
+
+/** Throws Unavailable. */
 export function takePushed(host: PeerHost, request: RequestOf<typeof ENTRIES>): ReturnType<PeerHost["takeEntries"]> {
   const { entries, traces } = request;
+  const { account } = host.env;
+  if (account.bytesOf("replication") > PUSHES_SHARE * account.bytesMax)
+    throw new Unavailable("overloaded", "this node has no memory for more pushed entries now");
   const take = (): ReturnType<PeerHost["takeEntries"]> => host.takeEntries(entries);
   return traces && host.traces ? host.traces.applying(traces, take) : take();
 }

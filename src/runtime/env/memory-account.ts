@@ -101,6 +101,10 @@ export class MemoryAccount {
     return Math.max(1, Math.min(wanted, Math.floor(STEP_SHARE * this.freeBytes(part))));
   }
 
+  bytesOf(part: MemoryPart): number {
+    return this.#usageOf(part).bytes;
+  }
+
   usage(): PartUsage[] {
     return [...this.#usage.values()].map((usage) => ({ ...usage }));
   }
