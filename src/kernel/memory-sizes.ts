@@ -103,6 +103,8 @@ export interface MemorySizes {
   readonly lineWeight: number;
   /** The most stored rows that one step loads: a transaction, or a page. */
   readonly rowsWeight: number;
+  /** A transaction takes no further jobs once it has written this much. The store copies these bytes many times. */
+  readonly transactionBytes: number;
   /** The indexes of the sets that grant rights. */
   readonly membershipsBytes: number;
   /** The Lua engine, which runs one Redis script at a time. It is outside the heap, and can't exceed 64 MiB. */
@@ -173,6 +175,7 @@ export function memorySizes(limitBytes: number, heapLimitBytes: number): MemoryS
     requestWeight,
     lineWeight: requestWeight,
     rowsWeight: ofHeap(0.18),
+    transactionBytes: scaled(8),
     membershipsBytes: ofHeap(1 / 8),
     scriptBytes: Math.min(48 * MIB, ofHeap(1 / 6)),
     localDocumentsBytes: ofHeap(1 / 8),

@@ -1,3 +1,4 @@
+import { memorySizes } from "../../src/kernel/memory-sizes.ts";
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 import { type Entry, hashKey, leafOf, partitionOf, slotOf } from "../../crdt/index.ts";
 import { present } from "../../src/kernel/assert.ts";
@@ -271,6 +272,26 @@ function withStoredRecords(test: (pipeline: Pipeline) => Promise<void>): Promise
 }
 
 describe("the write pipeline", () => {
+  it("commits many large writes and entries in several transactions, and in their order", () =>
+    withPipeline(
+      async (pipeline, failures, { store }) => {
+        const commits = vi.spyOn(store, "commit");
+        const work = KEYS.flatMap((key, at) => [
+          pipeline.write([put(`own ${key}`, VALUE)]),
+          pipeline.receive([entryOf(at + 1, key, VALUE)]),
+        ]);
+        await Promise.all(work);
+        const logs = commits.mock.calls.map(([{ log }]) => log);
+        const sizes = logs.map((log) => log.reduce((sum, { body }) => sum + body.length, 0));
+        expect(Math.max(...sizes)).toBeLessThan(MIB + 2 * VALUE.length);
+        expect(logs.flat().map(({ actor }) => actor === US)).toEqual(KEYS.flatMap(() => [false, true]));
+        expect(failures).toEqual([]);
+      },
+      undefined,
+      undefined,
+      (env) => Object.assign(env, { memory: { sizes: memorySizes(256 * MIB, 256 * MIB) } }),
+    ));
+
   it("applies the entries that waited for a gap in several transactions", () =>
     withStoredRecords(async (pipeline) => {
       const entries = KEYS.map((key, at) => entryOf(at + 1, key, "small"));

@@ -16,8 +16,9 @@ export interface JobWork {
   readonly account: MemoryAccount;
   /** Makes an empty batch: on top of `under`, whose commit is in flight, or else on top of the published state. */
   begin(under: Transaction | null): Transaction;
-  /** Applies jobs to a batch. Returns functions that deliver their results, to be called once the batch is durable. */
+  /** See `Planner.plan`. */
   plan(batch: Transaction, jobs: readonly BatchJob[]): Promise<(() => void)[]>;
+  isFull(batch: Transaction): boolean;
   /** See `Planner.withUnblocked`. */
   withUnblocked(job: EntriesJob): readonly Entry[];
   /** Commits a batch and publishes it. Rejects with DiskFullError if the disk is full; then nothing was written. */
@@ -182,7 +183,8 @@ export class GroupCommit {
         const isLate = fullSinceMs !== null && this.#work.nowMs() - fullSinceMs >= STORE_IS_LATE_MS;
         if (!forming || !isLate) await new Promise<void>((resolve) => this.#work.soon(resolve));
       }
-      const jobs: BatchJob[] = lacksRoom ? [] : takeBatch(this.#queue, forming?.jobs, this.#jobsMax(previous, forming));
+      const takesNone: boolean = lacksRoom || (forming !== null && this.#work.isFull(forming.batch));
+      const jobs: BatchJob[] = takesNone ? [] : takeBatch(this.#queue, forming?.jobs, this.#jobsMax(previous, forming));
       if (isRefused(jobs, this.#isStopping)) continue;
       if (jobs.length > 0) {
         forming ??= { batch: this.#work.begin(under?.batch ?? null), jobs: [], answers: [] };
@@ -229,7 +231,9 @@ export class GroupCommit {
   async #plan(forming: Forming, jobs: readonly BatchJob[]): Promise<boolean | RowsTooHeavy> {
     forming.jobs.push(...jobs);
     try {
-      forming.answers.push(...(await this.#work.plan(forming.batch, jobs)));
+      const answers = await this.#work.plan(forming.batch, jobs);
+      forming.answers.push(...answers);
+      if (answers.length < jobs.length) this.#returnToQueue(forming.jobs.splice(answers.length - jobs.length));
       return true;
     } catch (error) {
       if (error instanceof RowsTooHeavy && this.#failed === null) {
@@ -244,6 +248,11 @@ export class GroupCommit {
       this.#rejectAll(forming, notCommitted());
       throw error;
     }
+  }
+
+  #returnToQueue(jobs: readonly BatchJob[]): void {
+    this.#queue.unshift(...jobs);
+    if (this.#failed !== null) this.refuse(this.#failed);
   }
 
   /** Resolves when the commit in flight ends, or when there is more to plan. Jobs that arrive in one turn of the event

@@ -1,3 +1,4 @@
+import { sizesOf } from "../../kernel/memory-sizes.ts";
 import type { Entry, Hlc, PartitionState, Partitions, Stamp } from "../../../crdt/index.ts";
 import {
   cellsMetBy,
@@ -121,7 +122,13 @@ export class Planner {
     });
   }
 
-  /** Returns functions that deliver the jobs' results, to be called once the batch is durable. */
+  /** Whether the batch has written so much that it takes no further job. */
+  isFull(batch: Transaction): boolean {
+    return batch.logBytes >= sizesOf(this.#options.env).transactionBytes;
+  }
+
+  /** Runs the first job, and further ones until the batch is full. Returns a function for each of those, which delivers its result,
+   *  and is to be called once the batch is durable. */
   async plan(batch: Transaction, jobs: readonly BatchJob[]): Promise<(() => void)[]> {
     const steps = jobs.map((job) => (job.kind === "entries" ? this.#placed(batch, job) : job));
     const { partitions } = batch.context;
@@ -137,6 +144,7 @@ export class Planner {
     await this.#receipts.readInto(batch, requests, entries);
     const completions: (() => void)[] = [];
     for (const job of steps) {
+      if (completions.length > 0 && this.isFull(batch)) break;
       if (job.kind === "entries") completions.push(this.#receive(batch, job));
       else if (job.kind === "program") {
         const result = await this.#loadAndRun(batch, job.program);
@@ -150,9 +158,14 @@ export class Planner {
         completions.push(() => job.done(results));
       }
     }
-    for (const entry of entries) if (isCompensation(entry)) await this.#noteCompensation(batch, entry);
+    for (const entry of entries)
+      if (isCompensation(entry) && this.#hasApplied(batch, entry)) await this.#noteCompensation(batch, entry);
     await this.resolveDuplicates(batch);
     return completions;
+  }
+
+  #hasApplied(batch: Transaction, entry: Entry): boolean {
+    return batch.stateNow(this.#rows.place(entry).partition).vector.seq(entry.actor) >= lastSeq(entry);
   }
 
   /** Resolves the effects of requests that several nodes accepted. Few rows ever need this. */

@@ -143,6 +143,8 @@ export class Transaction {
   /** How many buffer slots the entries take on nodes where they have to wait. */
   places = 0;
   #weight = 0;
+  /** The size of its entries. */
+  logBytes = 0;
   /** The memory of the rows that were read from the store for it. */
   readonly claims: MemoryClaim[] = [];
   /** By partition: the group of new entries, while writes that belong together are applied. */
@@ -284,13 +286,15 @@ export class Transaction {
     const wasPresent = isPresent(working.row);
     const { digestChange, inventoryChange } = this.changeRow(working, row, entry);
     this.places += placesOf(entry);
+    const body = encodeEntry(group ? { ...entry, group } : entry);
+    this.logBytes += body.length;
     this.log.push({
       pos: ++this.#pos,
       partition,
       actor: entry.actor,
       first: entry.first,
       last: lastSeq(entry),
-      body: encodeEntry(group ? { ...entry, group } : entry),
+      body,
       atMs: this.wallMs,
       slot,
       digestDelta: digestChange,
