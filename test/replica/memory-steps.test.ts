@@ -1,3 +1,4 @@
+import { Peers } from "../../src/replica/peers/peers.ts";
 import { memorySizes } from "../../src/kernel/memory-sizes.ts";
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 import { type Entry, hashKey, leafOf, partitionOf, slotOf } from "../../crdt/index.ts";
@@ -185,6 +186,21 @@ describe("a node loads a few large records at a time", () => {
       await cluster.at("us").write(put("pushed", "w"));
       await cluster.kernel.sleep(300);
       expect(await registersAt(cluster, "eu", "pushed")).toEqual(["w"]);
+    }));
+
+  it("when many quorum reads lack the same ones", () =>
+    withRecords(["eu", "us"], HOUR_MS, async (cluster) => {
+      const [others, pulling] = [account.claim("replication"), { now: 0, most: 0 }];
+      others.resize(ACCOUNT_BYTES / 2); // keeps the pushes out
+      const { takeEntries } = Peers.prototype;
+      vi.spyOn(Peers.prototype, "takeEntries").mockImplementation(function (this: Peers, bodies) {
+        pulling.most = Math.max(pulling.most, ++pulling.now);
+        return takeEntries.call(this, bodies).finally(() => pulling.now--);
+      });
+      await Promise.all(KEYS.map((key) => cluster.at("us").write(put(key, `${VALUE}2`))));
+      const join = () => cluster.at("eu").durability.join([0], { among: "owners", amount: "all" }, 10_000);
+      expect((await Promise.all(Array.from({ length: 50 }, join))).flat()).toEqual([]);
+      expect(pulling.most).toBeLessThanOrEqual(8);
     }));
 
   it("when they have changed while it fetched a snapshot without them", () =>

@@ -1,3 +1,4 @@
+import { Semaphore } from "../../storage/mutex.ts";
 import type { VersionVector } from "../../../crdt/index.ts";
 import { firstToAsk } from "../../../crdt/index.ts";
 import { InputError } from "../../kernel/assert.ts";
@@ -13,6 +14,8 @@ import { RANGE } from "./messages.ts";
 // The pull half of anti-entropy: it fetches the log entries that delta push has missed.
 
 const REQUEST_TIMEOUT_MS = 15_000;
+/** A page with a value of the largest default size, and its copies. */
+const PAGE_WEIGHT = 4 * 2 ** 20;
 
 /** Pulls from one peer's log the entries that this node is missing. */
 export class AntiEntropy {
@@ -20,11 +23,14 @@ export class AntiEntropy {
   readonly #peer: NodeId;
   readonly #link: () => Link | null;
   readonly #gaps = new Gaps();
+  /** Each quorum read pulls what it lacks, and many may lack the same large entries. */
+  readonly #pageTurns: Semaphore;
 
   constructor(host: PeerHost, peer: NodeId, link: () => Link | null) {
     this.#host = host;
     this.#peer = peer;
     this.#link = link;
+    this.#pageTurns = new Semaphore(Math.ceil(sizesOf(host.env).pulledBytes / PAGE_WEIGHT));
   }
 
   /** Runs the pulls in sequence. If the peer fails one (a damaged partition, say), the rest still run, because each
@@ -95,16 +101,19 @@ export class AntiEntropy {
     to: number,
     pages: Pages = newPages(sizesOf(this.#host.env)),
   ): Promise<void> {
-    for (let lastRequested = 0; ;) {
+    let lastRequested = 0;
+    const pullPage = async (): Promise<boolean> => {
       const from = firstToAsk(this.#host.partition(partition).state, actor);
       // No progress: the peer has the same gap, or has truncated entries that these depend on.
-      if (from === null || from === lastRequested || from > to) return;
+      if (from === null || from === lastRequested || from > to) return false;
       lastRequested = from;
       const entries = await this.#fetch(partition, actor, from);
-      if (entries.length === 0) return; // the peer has truncated its log since: the next round detects that
+      if (entries.length === 0) return false; // the peer has truncated its log since: the next round detects that
       const { gaps } = await this.#host.takeEntries(entries);
       if (gaps.length > 0) await new CausalPull(this.#host, this.#fetch, pages).deliver(partition, entries);
-    }
+      return true;
+    };
+    while (await this.#pageTurns.run(pullPage));
   }
 
   readonly #fetch: FetchPage = async (partition, actor, from) => {
