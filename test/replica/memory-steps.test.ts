@@ -1,11 +1,11 @@
-import { Peers } from "../../src/replica/peers/peers.ts";
-import { memorySizes } from "../../src/kernel/memory-sizes.ts";
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 import { type Entry, hashKey, leafOf, partitionOf, slotOf } from "../../crdt/index.ts";
 import { present } from "../../src/kernel/assert.ts";
 import { utf8 } from "../../src/kernel/bytes.ts";
 import { makeActorId, parseNodeId } from "../../src/kernel/ids.ts";
+import { memorySizes } from "../../src/kernel/memory-sizes.ts";
 import type { ClientWrite } from "../../src/replica/api.ts";
+import { Peers } from "../../src/replica/peers/peers.ts";
 import { LAYOUT } from "../../src/replica/replica.ts";
 import { SnapshotInstaller } from "../../src/replica/snapshot/install.ts";
 import { Pipeline } from "../../src/replica/write/pipeline.ts";

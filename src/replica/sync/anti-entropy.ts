@@ -1,4 +1,3 @@
-import { Semaphore } from "../../storage/mutex.ts";
 import type { VersionVector } from "../../../crdt/index.ts";
 import { firstToAsk } from "../../../crdt/index.ts";
 import { InputError } from "../../kernel/assert.ts";
@@ -6,6 +5,7 @@ import { type ActorId, type NodeId, nodeOfActor } from "../../kernel/ids.ts";
 import { sizesOf } from "../../kernel/memory-sizes.ts";
 import { type Link, LinkError } from "../../runtime/transport/link.ts";
 import { callRpc } from "../../runtime/transport/rpc.ts";
+import { Semaphore } from "../../storage/mutex.ts";
 import { CausalPull, type FetchPage, newPages, type Pages } from "./causal-pull.ts";
 import { Gaps } from "./gaps.ts";
 import type { PeerHost } from "./host.ts";

@@ -1,4 +1,3 @@
-import { Unavailable } from "../types/unavailable.ts";
 import { VersionVector } from "../../../crdt/index.ts";
 import { InputError } from "../../kernel/assert.ts";
 import { parseActorId } from "../../kernel/ids.ts";
@@ -8,6 +7,7 @@ import type { LinkUser, PeerService } from "../../runtime/transport/listener.ts"
 import { type RequestOf, type ResponseOf, RpcHandlers } from "../../runtime/transport/rpc.ts";
 import { AWAIT_ENTRIES } from "../relay/messages.ts";
 import type { PartitionSeen, PeerHint } from "../types/records.ts";
+import { Unavailable } from "../types/unavailable.ts";
 import type { PeerHost } from "./host.ts";
 import { ENTRIES, hintBody, RANGE, RUNS_PAGE, SHORT_VECTORS, SYNC } from "./messages.ts";
 import { answerVectorsPage } from "./vector-diff.ts";

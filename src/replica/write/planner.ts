@@ -1,4 +1,3 @@
-import { sizesOf } from "../../kernel/memory-sizes.ts";
 import type { Entry, Hlc, PartitionState, Partitions, Stamp } from "../../../crdt/index.ts";
 import {
   cellsMetBy,
@@ -17,6 +16,7 @@ import {
 import { InputError } from "../../kernel/assert.ts";
 import type { ActorId, NodeId } from "../../kernel/ids.ts";
 import { startOfActor } from "../../kernel/ids.ts";
+import { sizesOf } from "../../kernel/memory-sizes.ts";
 import { stepsCounted, type Turns, turnsOf } from "../../runtime/async/counted-work.ts";
 import type { Env } from "../../runtime/env/env.ts";
 import type { MemoryPart } from "../../runtime/env/memory-account.ts";

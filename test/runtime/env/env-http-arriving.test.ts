@@ -1,4 +1,3 @@
-import { present } from "../../../src/kernel/assert.ts";
 import { execFileSync } from "node:child_process";
 import { once } from "node:events";
 import { mkdtempSync, rmSync } from "node:fs";
@@ -8,6 +7,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { WebSocket } from "ws";
+import { present } from "../../../src/kernel/assert.ts";
 import type { Log } from "../../../src/runtime/env/env.ts";
 import { REQUEST_BYTES } from "../../../src/runtime/env/real/arriving-requests.ts";
 import { makeRealEnv } from "../../../src/runtime/env/real/env.ts";
@@ -72,7 +72,9 @@ test("uploads over HTTP/2 count too, and a refusal leaves their connection open"
     for (const session of sessions) session.destroy();
   });
   const begin = (index: number, bodyBytes: number) =>
-    present(sessions[index % sessions.length], "the session").request({ ":method": "PUT", "content-length": bodyBytes }).on("error", () => {});
+    present(sessions[index % sessions.length], "the session")
+      .request({ ":method": "PUT", "content-length": bodyBytes })
+      .on("error", () => {});
   const fitting = Math.floor(account.bytesMax / 2 / REQUEST_BYTES) + 1;
   for (let i = 0; i < fitting; i++) begin(i, 1_000_000);
   await vi.waitFor(() => expect(counted()).toBe(fitting), PATIENCE);
