@@ -12,8 +12,8 @@ import { type ChunkClaim, type ChunkMemory, type Direction, NO_CLAIM } from "./c
 
 /** How long a transfer waits for its first chunk. Some clients give up after 30 s. */
 export const FIRST_WAIT_MS = 20_000;
-/** It waits longer for each later chunk, because a refusal then wastes what was sent. */
-export const LATER_WAIT_MS = 120_000;
+/** It waits longer for each later chunk, because a refusal then wastes what was sent. Many proxies end a connection that is silent for longer. */
+export const LATER_WAIT_MS = 60_000;
 /** A waiting upload has about 400 KiB in the buffers of its socket and streams. One may wait for each so many bytes of the account. */
 export const ACCOUNT_BYTES_PER_WAITER: number = 2 ** 20;
 /** A client has stalled if it moves fewer bytes than this in `STALL_MS`. */

@@ -175,7 +175,7 @@ export const APPLICATIONS: readonly Section[] = [
       ],
       [
         "wait of an upload or download for memory, also in the object store",
-        `${seconds(transfers.FIRST_WAIT_MS)} for its first chunk, ${minutes(transfers.LATER_WAIT_MS)} for each later one`,
+        `${seconds(transfers.FIRST_WAIT_MS)} for its first chunk, ${seconds(transfers.LATER_WAIT_MS)} for each later one`,
         "503 `overloaded`",
       ],
       [
