@@ -274,6 +274,8 @@ export interface Commit {
     readonly body: Uint8Array | null;
     readonly conflict: boolean;
   })[];
+  /** By how much these rows have shrunk, roughly. A store may need that much memory to replace them. */
+  readonly freedBytes?: number;
   readonly log: readonly LogRecord[];
   /** Truncates the log: removes the records of an actor in a partition up to a seq. */
   readonly cutLog: readonly VectorEntry[];

@@ -308,6 +308,13 @@ describe("the write pipeline", () => {
       (env) => Object.assign(env, { memory: { sizes: memorySizes(256 * MIB, 256 * MIB) } }),
     ));
 
+  it("tells the store how much a delete frees", () =>
+    withPipeline(async (pipeline, _, { store }) => {
+      const commits = vi.spyOn(store, "commit");
+      for (const request of [put("k", VALUE), del("k")]) await pipeline.write([request]);
+      expect(commits.mock.calls.map(([{ freedBytes = 0 }]) => Math.round(freedBytes / VALUE.length))).toEqual([0, 1]);
+    }));
+
   it("applies the entries that waited for a gap in several transactions", () =>
     withStoredRecords(async (pipeline) => {
       const entries = KEYS.map((key, at) => entryOf(at + 1, key, "small"));

@@ -438,6 +438,13 @@ describe("reads beside memtables", () => {
     },
   );
 
+  it("are flushed when their small commits free much of the file", async () => {
+    const nodeDir = newDir();
+    const store = await open(nodeDir);
+    await store.commit(commitOf({ rows: [rowOf("b", "k", "small")], freedBytes: 2 ** 30 }));
+    await expect.poll(() => askFile(nodeDir, "SELECT count(*) FROM rows"), POLL).toBe(1);
+  });
+
   it("need no flush for scans, leaves, the log and a count of conflicts", async () => {
     const nodeDir = newDir();
     const store = await open(nodeDir);

@@ -358,13 +358,15 @@ export class Transaction {
   commit(
     changed: readonly WorkingRow[],
     nextJournalSeq: () => number,
-  ): Pick<Commit, "rows" | "log" | "vectors" | "journal" | "openings" | "deletions"> {
+  ): Pick<Commit, "rows" | "freedBytes" | "log" | "vectors" | "journal" | "openings" | "deletions"> {
     const rows: Commit["rows"][number][] = [];
     const deletions: Commit["deletions"][number][] = [];
+    let freedBytes = 0;
     for (const working of changed) {
       const { place, row, before } = working;
       const { bucket, key } = place;
       rows.push(this.#toStore(working));
+      freedBytes += Math.max(0, working.beforeBytes - working.committedBytes);
       for (const due of this.context.expiryFilter.dueRows(place, before, row)) rows.push(due);
       for (const due of tombstoneRows(place, before, row, this.context.owners.self)) rows.push(due);
       for (const due of mergeRows(place, before, row, this.context.owners.self)) rows.push(due);
@@ -375,7 +377,7 @@ export class Transaction {
     for (const { place, part } of this.edits) rows.push(partRow(place, part));
     rows.push(...this.receipts.rows(this.wallMs));
     const { journal, openings } = this.conflicts.commit(nextJournalSeq);
-    return { rows, log: this.log, vectors: this.#vectors(), deletions, journal, openings };
+    return { rows, freedBytes, log: this.log, vectors: this.#vectors(), deletions, journal, openings };
   }
 
   #toStore(working: WorkingRow): Commit["rows"][number] {

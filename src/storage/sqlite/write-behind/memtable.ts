@@ -49,6 +49,9 @@ export class Memtable {
   seq = 0;
   commits = 0;
   sizeBytes = 0;
+  /** What its rows free in the file. `secure_delete` overwrites those pages, and SQLite keeps their old content in memory until the
+   *  statement has ended. */
+  freedBytes = 0;
   /** The number of different keys. */
   keys = 0;
   logRecords = 0;

@@ -120,6 +120,7 @@ export class WriteBehind {
       await this.#options.log.append(stream, encoded.payload);
       this.#add(encoded, stream.lastSeq);
       this.#active.noteOrder(commit.log);
+      this.#active.freedBytes += commit.freedBytes ?? 0;
     } catch (error) {
       if (!(error instanceof LogUnavailableError)) throw error;
       return await this.#writeDirectly(encoded);
@@ -131,7 +132,8 @@ export class WriteBehind {
   /** The active memtable's share of its limits. */
   get #fullness(): number {
     const { keysMax, bytesMax } = this.#options.limits;
-    return Math.max(this.#active.keys / keysMax, this.#active.sizeBytes / bytesMax);
+    const { keys, sizeBytes, freedBytes } = this.#active;
+    return Math.max(keys / keysMax, sizeBytes / bytesMax, freedBytes / bytesMax);
   }
 
   #encode(commit: Commit): EncodedCommit {
