@@ -155,7 +155,13 @@ export const PACKAGES: Readonly<Record<string, Package>> = {
   ws: {
     why: "WebSockets on Node's server",
     insteadOf: "uWebSockets.js (not on npm)",
-    where: ["src/runtime/env/real/web-sockets.ts", "test/runtime/env/env-socket-thread.test.ts", "test/e2e", "bench"],
+    where: [
+      "src/runtime/env/real/web-sockets.ts",
+      "test/runtime/env/env-socket-thread.test.ts",
+      "test/runtime/env/env-http-arriving.test.ts",
+      "test/e2e",
+      "bench",
+    ],
   },
   yaml: {
     why: "Checks texts, and reads and writes the files of `starling apply`; the OpenAPI tools bring it along",

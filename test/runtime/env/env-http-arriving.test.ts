@@ -88,25 +88,23 @@ test("uploads over HTTP/2 count too, and a refusal leaves their connection open"
   await vi.waitFor(() => expect(counted()).toBe(fitting), PATIENCE);
 });
 
-test.runIf(process.platform === "linux")(
-  "a request whose client has reset the connection before it was accepted isn't started (skipped unless on Linux)",
-  async () => {
-    const { network } = makeRealEnv({ log: silentLog, clientThreads: 0 });
-    const paths: string[] = [];
-    const handler = ({ url }: Request) => new Response(String(paths.push(new URL(url).pathname)));
-    const limits = { requestTimeoutMs: 60_000, headerBytes: 4_096, connections: 10 };
-    const listener = await network.serveHttp({ host: "127.0.0.1", port: 0 }, handler, limits);
-    onTestFinished(() => listener.close());
-    const { port } = listener.local;
+test("a request whose client has reset the connection before it was accepted isn't started", async ({ skip }) => {
+  skip(process.platform !== "linux", "needs Linux");
+  const { network } = makeRealEnv({ log: silentLog, clientThreads: 0 });
+  const paths: string[] = [];
+  const handler = ({ url }: Request) => new Response(String(paths.push(new URL(url).pathname)));
+  const limits = { requestTimeoutMs: 60_000, headerBytes: 4_096, connections: 10 };
+  const listener = await network.serveHttp({ host: "127.0.0.1", port: 0 }, handler, limits);
+  onTestFinished(() => listener.close());
+  const { port } = listener.local;
 
-    // This process accepts nothing until the client has ended.
-    const client = `const socket = require("node:net").connect(${port}, "127.0.0.1");
+  // This process accepts nothing until the client has ended.
+  const client = `const socket = require("node:net").connect(${port}, "127.0.0.1");
       socket.write("GET /abandoned HTTP/1.1\\r\\nHost: a\\r\\n\\r\\n", () => socket.resetAndDestroy());`;
-    execFileSync(process.execPath, ["-e", client]);
-    await (await fetch(`http://127.0.0.1:${port}/awaited`)).text();
-    expect(paths).toEqual(["/awaited"]);
-  },
-);
+  execFileSync(process.execPath, ["-e", client]);
+  await (await fetch(`http://127.0.0.1:${port}/awaited`)).text();
+  expect(paths).toEqual(["/awaited"]);
+});
 
 test("a WebSocket's incomplete message counts, and one that doesn't fit closes its socket", async () => {
   const { network, account } = makeRealEnv({ log: silentLog, memoryBytes: 256 * 2 ** 20 });
