@@ -141,7 +141,13 @@ class Run {
     } catch (error) {
       this.crashed(error);
     }
-    const ms = cpuMs() - startCpuMs;
+    let ms = cpuMs() - startCpuMs;
+    // The time is that of the whole process, so it may be the collector's. As in `took`, a slow input must be slow again.
+    if (ms > this.#limitMs) {
+      const againCpuMs = cpuMs();
+      await Promise.allSettled([Promise.try(() => this.#target.parse(input))]);
+      ms = Math.min(ms, cpuMs() - againCpuMs);
+    }
     this.slowestMs = Math.max(this.slowestMs, ms);
     if (ms > this.#limitMs) this.fail("hang", `took ${Math.round(ms)} ms of CPU`);
   }
