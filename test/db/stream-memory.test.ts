@@ -6,6 +6,7 @@ import { present } from "../../src/kernel/assert.ts";
 import { fromUtf8 } from "../../src/kernel/bytes.ts";
 import { MemoryAccount } from "../../src/runtime/env/memory-account.ts";
 import type { Json } from "../api/http/harness.ts";
+import { removeExtraRoom } from "./no-extra-room.ts";
 import { contextWith, SETUPS, type Setup } from "./setups.ts";
 
 const MIB = 2 ** 20;
@@ -60,6 +61,7 @@ class Client {
 async function smallNode({ openReal }: Setup) {
   const size = vi.spyOn(MemoryAccount.prototype, "bytesMax", "get").mockReturnValue(52 * MIB);
   onTestFinished(() => size.mockRestore());
+  removeExtraRoom();
   const { node } = await openReal();
   const { account } = node.around.env;
   const ask = (path: string): Promise<Response> =>

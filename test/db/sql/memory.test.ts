@@ -5,10 +5,12 @@ import type { QueriesApi } from "../../../src/db/sql/api.ts";
 import { LiveFailover, MEMORY_TIMEOUT_MS } from "../../../src/db/sql/homes/live-failover.ts";
 import { present } from "../../../src/kernel/assert.ts";
 import { MemoryAccount, type MemoryPart } from "../../../src/runtime/env/memory-account.ts";
+import { STREAM_BYTES } from "../../../src/security/auth/stream-budget.ts";
 import { makeNode, type Node } from "../../api/http/harness.ts";
 import { makeTestEnv } from "../../api/http/test-env.ts";
 import { withTables } from "../../cluster/placement/tables-kit.ts";
 import { sendJson } from "../../sim/homes.ts";
+import { removeExtraRoom } from "../no-extra-room.ts";
 
 const MIB = 2 ** 20;
 /** The engine starts a process from a compiled file. */
@@ -45,6 +47,7 @@ it("the SQL process counts what it keeps for a live query, and keeps nothing for
 it.each(["/v1/query", "/v1/query?live"])(
   "a stalled client of %s keeps its result until others need the room",
   async (path) => {
+    removeExtraRoom();
     const values = ["x".repeat(MIB / 2 + 1)];
     const queries = {
       run: async () => ({ columns: [], rows: [values] }),
@@ -78,9 +81,12 @@ it.each(["/v1/query", "/v1/query?live"])(
     expect((await ask()).status).toBe(503);
     await pass(STALLED_MS);
     await expect(stalled.read()).rejects.toThrow("stalled");
-    expect((await ask()).status).toBe(200);
-    // Nobody has read or cancelled that last response.
+    const unread = await ask();
+    expect(unread.status).toBe(200);
     await pass(STALLED_MS);
+    // An open stream keeps only its fixed cost.
+    expect(account.freeBytes("requests")).toBe(1.5 * MIB - (path.endsWith("live") ? STREAM_BYTES : 0));
+    await unread.body?.cancel();
     expect(account.freeBytes("requests")).toBe(1.5 * MIB);
   },
 );
