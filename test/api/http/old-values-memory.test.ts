@@ -1,9 +1,16 @@
-import { expect, test } from "vitest";
+import { beforeEach, expect, test, vi } from "vitest";
 import { OLD_VALUES_SHARE } from "../../../src/db/records/log-walk.ts";
+import { MemoryAccount } from "../../../src/runtime/env/memory-account.ts";
 import { exchange, makeNode, type Node, slugOf } from "./harness.ts";
 
-const VALUE_BYTES = 4_000_000;
+const VALUE_BYTES = 1_000_000;
 const LARGE = { limits: { valueBytes: VALUE_BYTES, bodyBytes: 2 * VALUE_BYTES, rowBytes: 2 * VALUE_BYTES } };
+
+/** The account of a node with 256 MiB. */
+beforeEach(() => {
+  const size = vi.spyOn(MemoryAccount.prototype, "bytesMax", "get").mockReturnValue(52 * 2 ** 20);
+  return () => size.mockRestore();
+});
 
 /** Overwrites one record until its old values exceed what a response may load. */
 async function overwrite(node: Node, letter: string): Promise<number> {
