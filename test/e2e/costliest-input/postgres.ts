@@ -114,7 +114,7 @@ export const POSTGRES_ROWS: readonly ProtocolRow[] = [
   ]),
   messages("many savepoints", NO_MEMORY, () => [
     serialize.query("begin"),
-    ...listOf(40, () => serialize.query(`savepoint €${"s".repeat(MIB)}`)),
+    ...listOf(70, () => serialize.query(`savepoint €${"s".repeat(MIB)}`)),
   ]),
   messages("a new session has its memory, because the earlier ones have ended", ANSWERED, () => [
     serialize.query("begin"),
