@@ -322,7 +322,7 @@ function recordRoutes(api: Api): Route[] {
       summary:
         "Lists who wrote which value when, and what it replaced, the newest first, as far back as this node's log goes. It starts from the current values, so it omits elements and fields that were removed and not replaced",
       query: ["key64", "limit"],
-      answers: { 200: "writes, and where they end: `beginning`, `log-cut` or `limit`" },
+      answers: { 200: "writes, and where they end: `beginning`, `log-cut`, `limit` or `too-large`" },
       handle: read(api, (call) => keyHistory(api, call)),
     },
   ];
