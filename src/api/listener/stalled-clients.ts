@@ -11,10 +11,9 @@ type StallEnv = Pick<Env, "timers" | "account">;
 
 /** Watches a client that has something to read. Cancel the watch when the client has read it. */
 export function watchForStall({ timers, account }: StallEnv, drop: () => void): Timer {
-  const countRefusals = (): number => account.usage().reduce((sum, { refusals }) => sum + refusals, 0);
-  const before = countRefusals();
+  const before = account.refusals;
   const check = (): void => {
-    if (countRefusals() > before) drop();
+    if (account.refusals > before) drop();
     else timer = timers.after(STALLED_MS, check);
   };
   let timer = timers.after(STALLED_MS, check);

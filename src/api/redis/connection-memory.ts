@@ -100,7 +100,7 @@ export class ConnectionMemory {
   }
 
   #tick(): void {
-    const refusals = this.#env.account.usage().reduce((sum, part) => sum + part.refusals, 0);
+    const { refusals } = this.#env.account;
     const isWanted = this.#waiting > 0 || refusals > this.#refusals;
     this.#refusals = refusals;
     const behind = [...this.connections].filter((holder) => holder.tick());
@@ -114,7 +114,7 @@ export class ConnectionMemory {
 }
 
 /** Tells whether a client keeps up with reading, or with sending. */
-export class Pace {
+export class ClientProgress {
   #goal = 0;
   #ticks = 0;
 

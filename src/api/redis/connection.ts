@@ -3,7 +3,7 @@ import { Signal } from "../../runtime/async/signal.ts";
 import type { Connection, Stream, Timer } from "../../runtime/env/env.ts";
 import { Client, type ClientParts } from "./client.ts";
 import { CommandReader, sizeOfWords, type Words } from "./command-reader.ts";
-import { type Holder, Pace } from "./connection-memory.ts";
+import { ClientProgress, type Holder } from "./connection-memory.ts";
 import { type Chunk, OutputQueue } from "./output-queue.ts";
 import { PubSubCommands } from "./pubsub/commands.ts";
 import type { Push } from "./pubsub/message.ts";
@@ -51,8 +51,8 @@ export class RedisConnection implements Connection, Holder {
   readonly #replyRoom: Room;
   /** For a growth of the commands, until `#measure` counts it. */
   readonly #commandRoom: Room;
-  readonly #reading = new Pace();
-  readonly #sending = new Pace();
+  readonly #reading = new ClientProgress();
+  readonly #sending = new ClientProgress();
   /** Messages that the running command has published to its own connection, and their size. They follow its reply. */
   #ownMessages: Chunk[] = [];
   #ownMessageBytes = 0;

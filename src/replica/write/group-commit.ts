@@ -18,7 +18,7 @@ export interface JobWork {
   begin(under: Transaction | null): Transaction;
   /** See `Planner.plan`. */
   plan(batch: Transaction, jobs: readonly BatchJob[]): Promise<(() => void)[]>;
-  isFull(batch: Transaction): boolean;
+  hasWrittenEnough(batch: Transaction): boolean;
   /** See `Planner.withUnblocked`. */
   withUnblocked(job: EntriesJob): readonly Entry[];
   /** Commits a batch and publishes it. Rejects with DiskFullError if the disk is full; then nothing was written. */
@@ -183,7 +183,7 @@ export class GroupCommit {
         const isLate = fullSinceMs !== null && this.#work.nowMs() - fullSinceMs >= STORE_IS_LATE_MS;
         if (!forming || !isLate) await new Promise<void>((resolve) => this.#work.soon(resolve));
       }
-      const takesNone: boolean = lacksRoom || (forming !== null && this.#work.isFull(forming.batch));
+      const takesNone: boolean = lacksRoom || (forming !== null && this.#work.hasWrittenEnough(forming.batch));
       const jobs: BatchJob[] = takesNone ? [] : takeBatch(this.#queue, forming?.jobs, this.#jobsMax(previous, forming));
       if (isRefused(jobs, this.#isStopping)) continue;
       if (jobs.length > 0) {

@@ -125,7 +125,7 @@ export class Pipeline {
       account: options.env.account,
       begin: (under) => this.#begin(under),
       plan: (batch, jobs) => this.planner.plan(batch, jobs),
-      isFull: (batch) => this.planner.isFull(batch),
+      hasWrittenEnough: (batch) => this.planner.hasWrittenEnough(batch),
       withUnblocked: (job) => this.planner.withUnblocked(this.newBatch(), job),
       commit: (batch) => this.commit(batch, this.#actor.toSave()),
       soon: (call) => options.env.timers.soon(call),

@@ -123,11 +123,11 @@ export class Planner {
   }
 
   /** Whether the batch has written so much that it takes no further job. */
-  isFull(batch: Transaction): boolean {
+  hasWrittenEnough(batch: Transaction): boolean {
     return batch.logBytes >= sizesOf(this.#options.env).transactionBytes;
   }
 
-  /** Runs the first job, and further ones until the batch is full. Returns a function for each of those, which delivers its result,
+  /** Runs the first job, and further ones until the batch has written enough. Returns a function for each of those, which delivers its result,
    *  and is to be called once the batch is durable. */
   async plan(batch: Transaction, jobs: readonly BatchJob[]): Promise<(() => void)[]> {
     const steps = jobs.map((job) => (job.kind === "entries" ? this.#placed(batch, job) : job));
@@ -144,7 +144,7 @@ export class Planner {
     await this.#receipts.readInto(batch, requests, entries);
     const completions: (() => void)[] = [];
     for (const job of steps) {
-      if (completions.length > 0 && this.isFull(batch)) break;
+      if (completions.length > 0 && this.hasWrittenEnough(batch)) break;
       if (job.kind === "entries") completions.push(this.#receive(batch, job));
       else if (job.kind === "program") {
         const result = await this.#loadAndRun(batch, job.program);

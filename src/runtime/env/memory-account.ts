@@ -105,6 +105,11 @@ export class MemoryAccount {
     return this.#usageOf(part).bytes;
   }
 
+  /** How often a claim of any part didn't fit. */
+  get refusals(): number {
+    return this.#usage.values().reduce((sum, { refusals }) => sum + refusals, 0);
+  }
+
   usage(): PartUsage[] {
     return [...this.#usage.values()].map((usage) => ({ ...usage }));
   }

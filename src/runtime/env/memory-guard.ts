@@ -33,7 +33,7 @@ export interface GuardedProcess {
   usedBytes(): number;
   /** The size of all buffers and strings outside the heap, dead or alive. */
   bufferBytes(): number;
-  /** Collects the young garbage, at a hundredth of the cost of `collect`. */
+  /** Collects the young garbage, which costs much less than `collect`. */
   scavenge(): void;
   /** Collects all garbage. */
   collect(): void;
