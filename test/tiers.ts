@@ -73,9 +73,9 @@ export const QUICK: readonly string[] = files("tidy", ...new Set(Object.values(Q
 /** Tests that start processes, or use the machine's sockets and disks. Each file gets a process of its own. */
 export const ISOLATED: readonly string[] = files("{e2e,mutants,fuzz,hunt,storage,runtime/env}/**/*");
 
-/** Tests that need the machine for themselves. One counts how much load a node bears. The other adds and removes network interfaces,
+/** Tests that need the machine for themselves. Two try how much load a node bears. The third adds and removes network interfaces,
  *  at which Chromium ends the requests of all its pages with ERR_NETWORK_CHANGED. */
-export const ALONE: readonly string[] = files("e2e/flood", "e2e/faults-network");
+export const ALONE: readonly string[] = files("e2e/flood", "e2e/memory-campaign/short-run", "e2e/faults-network");
 
 /** Tests that rebuild the package, or measure time and memory. They run when no cluster does. */
 export const LAST: readonly string[] = files("e2e/package", "e2e/new-project", "fuzz/fuzz");

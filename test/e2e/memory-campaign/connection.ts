@@ -66,6 +66,8 @@ export class Connection implements Disposable {
   }
 
   [Symbol.dispose](): void {
+    // After an orderly close, the node would still have to run the commands that it has received.
+    if (!this.#socket.connecting) this.#socket.resetAndDestroy();
     this.#socket.destroy();
   }
 

@@ -65,11 +65,6 @@ export class Nodes {
     return new Nodes(cluster, all, limit, limitMib);
   }
 
-  /** A folder that is removed with the nodes. */
-  get dir(): string {
-    return this.#cluster.dir;
-  }
-
   /** Counts in a circle, so that `at(i + 1)` is always another node. */
   at(index: number): Node {
     return this.all[index % this.all.length] as Node;
@@ -151,6 +146,8 @@ export class Nodes {
     return {
       ...SETTINGS,
       ...(!this.limit.isCgroup && limits),
+      // A shard's backup goes only to this place. The nodes also make scheduled backups there.
+      STARLING_BACKUP_TO: join(this.#cluster.dir, "backups"),
       STARLING_REDIS_BIND: `127.0.0.1:${ports.redis}`,
       STARLING_S3_BIND: `127.0.0.1:${ports.s3}`,
       STARLING_POSTGRES_BIND: `127.0.0.1:${ports.postgres}`,

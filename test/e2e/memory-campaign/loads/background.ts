@@ -1,7 +1,5 @@
 // Loads that make the nodes work in the background. Each ends when the nodes have done that work.
 
-import { rm } from "node:fs/promises";
-import { join } from "node:path";
 import { bucketNamed } from "../datasets.ts";
 import { type Call, discard, jsonBody, send, sendForJson } from "../http.ts";
 import type { BackgroundLoad, Stage } from "../load.ts";
@@ -150,17 +148,15 @@ export const backups: BackgroundLoad = {
   ...OF_RECORDS,
   async prepare(stage) {
     await stage.datasets.shared(stage.bytes, stage.isInHome);
-    const to = join(stage.nodes.dir, stage.id);
-    const backUp = (): Promise<void> =>
-      complete<BackupStatus>(stage, { method: "POST", path: "/v1/backup", body: jsonBody({ to }) }, ({ run }) => ({
+    const backUp = (full: boolean): Promise<void> =>
+      complete<BackupStatus>(stage, { method: "POST", path: "/v1/backup", body: jsonBody({ full }) }, ({ run }) => ({
         state: run.state,
         problems: [run, ...(run.shards?.failed ?? [])].flatMap(({ reason }) => reason ?? []),
       }));
     return async () => {
-      await backUp();
+      await backUp(true);
       await filled(stage, "");
-      await backUp();
-      await rm(to, { recursive: true });
+      await backUp(false);
     };
   },
 };
