@@ -102,7 +102,11 @@ export const PACKAGES: Readonly<Record<string, Package>> = {
   msgpackr: {
     why: "Bodies of peer frames, and the rare parts of commits in the commit log",
     insteadOf: "@msgpack/msgpack (slower), JSON",
-    where: ["src/runtime/transport/frames.ts", "src/storage/sqlite/write-behind/commit-codec.ts"],
+    where: [
+      "src/storage/message-pack.ts",
+      "src/runtime/transport/frames.ts",
+      "src/storage/sqlite/write-behind/commit-codec.ts",
+    ],
   },
   "pg-protocol": {
     why: "Messages of Postgres' protocol, as its client reads them",

@@ -3,6 +3,7 @@ import { z } from "zod";
 import { ABORT_EARLY } from "../../kernel/abort-early.ts";
 import { InputError } from "../../kernel/assert.ts";
 import { concatBytes } from "../../kernel/bytes.ts";
+import { pack } from "../../storage/message-pack.ts";
 
 // The length-prefixed framing of the peer protocol. A frame: u32 length (of what follows), u8 type, msgpack body. The length is checked
 // before memory is allocated for it. A type with the high bit set is optional: nodes that don't know it skip it.
@@ -39,11 +40,11 @@ for (let type = 1; type < 256; type++)
 const packr = new Packr({ useRecords: false, moreTypes: false, mapsAsObjects: true });
 
 export function encodeBody(body: unknown): Uint8Array {
-  return packr.pack(body);
+  return pack(packr, body);
 }
 
 export function encodeFrame(type: number, body: unknown): Uint8Array {
-  const packed = packr.pack(body);
+  const packed = encodeBody(body);
   const frame = new Uint8Array(5 + packed.length);
   new DataView(frame.buffer).setUint32(0, packed.length + 1);
   frame[4] = type;

@@ -1,9 +1,15 @@
 import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { InputError } from "../../../src/kernel/assert.ts";
-import { encodeFrame, FrameReader, MAX_FRAME_BYTES } from "../../../src/runtime/transport/frames.ts";
+import { encodeBody, encodeFrame, FrameReader, MAX_FRAME_BYTES } from "../../../src/runtime/transport/frames.ts";
+import { SHARED_BYTES_MAX } from "../../../src/storage/message-pack.ts";
 
 describe("frames of the peer port", () => {
+  it("don't keep the buffer of a large one", () => {
+    encodeFrame(1, new Uint8Array(8 * SHARED_BYTES_MAX));
+    expect(encodeBody("small").buffer.byteLength).toBeLessThanOrEqual(SHARED_BYTES_MAX);
+  });
+
   it("come out as they went in, however the stream is cut into pieces", async () => {
     await fc.assert(
       fc.property(

@@ -1,6 +1,7 @@
 import { Packr } from "msgpackr";
 import { EMPTY_BYTES } from "../../../kernel/bytes.ts";
 import type { ActorId } from "../../../kernel/ids.ts";
+import { pack } from "../../message-pack.ts";
 import type { Commit, RowKey } from "../../store.ts";
 import { type ActorNumbers, recordBytesMax, spansOf, VECTOR_BYTES, writeRecords, writeVectors } from "../log-codec.ts";
 
@@ -176,7 +177,7 @@ function packRest(commit: Commit, actors: readonly ActorId[]): Uint8Array {
   const hasMore = dropLog || forgetBeforeMs || packed || changedLeaves;
   if (!hasMore && Object.values(lists).every(({ length }) => length === 0)) return EMPTY_BYTES;
   const more = { ...(dropLog && { dropLog }), ...(forgetBeforeMs && { forgetBeforeMs }), ...(packed && { packed }) };
-  return packr.pack({ ...lists, ...more, ...(changedLeaves && { changedLeaves }) });
+  return pack(packr, { ...lists, ...more, ...(changedLeaves && { changedLeaves }) });
 }
 
 function unpackRest(payload: Buffer, restAt: number): CommitRest | null {
