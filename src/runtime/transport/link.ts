@@ -1,6 +1,7 @@
 import { InputError } from "../../kernel/assert.ts";
 import { concatBytes } from "../../kernel/bytes.ts";
 import type { Env, Stream, Timer } from "../env/env.ts";
+import type { MemoryClaim } from "../env/memory-account.ts";
 import { isPacked, unpacked } from "./compression.ts";
 import type { Frame } from "./frames.ts";
 import {
@@ -83,6 +84,12 @@ const MAX_PINGS = 256;
 /** The limit for responses that the other side hasn't read yet: four of the largest frames. Above it, the peer sends requests faster
  *  than it reads the responses, and the link is closed. */
 export const MAX_UNREAD_BYTES: number = 4 * MAX_FRAME_BYTES;
+/** Up to this size, the frames of a turn are joined, and the queue doesn't count in the node's account. */
+const SMALL_QUEUE_BYTES = 2 ** 18;
+/** TLS keeps an encrypted copy of what is queued. */
+const QUEUE_COPIES = 2;
+/** A stream reports only that its queue is empty, which that of a busy link may never be. */
+const RECOUNT_MS = 20;
 
 /** Sends frames over one stream: requests and responses in both directions, and heartbeats. The frames of one event loop turn go out
  *  in one write. */
@@ -93,7 +100,11 @@ export class Link {
   readonly #heartbeatMs: number;
   readonly #reader: FrameReader;
   readonly #pending = new Map<number, Pending>();
+  /** For `queuedBytes`. While it fills the account, the node refuses requests and replicates in smaller steps. */
+  readonly #claim: MemoryClaim;
   #corked: Uint8Array[] = [];
+  #corkedBytes = 0;
+  #isRecountDue = false;
   #nextId = 1;
   #first = true;
   #closed = false;
@@ -120,6 +131,7 @@ export class Link {
     this.#reader = new FrameReader(handlers.firstBytesMax);
     this.#lastReceivedMs = env.clock.monotonicMs();
     this.#heartbeat = this.#scheduleHeartbeat();
+    this.#claim = env.account.claim("replication");
     stream.open({ onData: (bytes) => this.#onData(bytes), onClose: (reason) => this.#onClose(reason) });
   }
 
@@ -143,7 +155,7 @@ export class Link {
 
   /** Bytes that were sent but not yet taken by the network. */
   get queuedBytes(): number {
-    return this.#stream.queuedBytes + this.#corked.reduce((sum, frame) => sum + frame.length, 0);
+    return this.#stream.queuedBytes + this.#corkedBytes;
   }
 
   send(type: number, body: unknown): void {
@@ -152,18 +164,36 @@ export class Link {
 
   #cork(frame: Uint8Array): void {
     this.#corked.push(frame);
+    this.#corkedBytes += frame.length;
     if (this.#corked.length === 1) this.#env.timers.soon(() => this.flush());
+    this.#countQueue();
+  }
+
+  #countQueue(): void {
+    const { queuedBytes } = this;
+    const bytes = this.#closed || queuedBytes <= SMALL_QUEUE_BYTES ? 0 : QUEUE_COPIES * queuedBytes;
+    if (bytes !== this.#claim.bytes) this.#claim.resize(bytes);
+    if (bytes === 0 || this.#isRecountDue) return;
+    this.#isRecountDue = true;
+    this.#env.timers.after(RECOUNT_MS, () => {
+      this.#isRecountDue = false;
+      this.#countQueue();
+    });
   }
 
   /** Sends the queued frames at once. For callers that batch frames themselves and are sensitive to latency. */
   flush(): void {
-    const frames = this.#corked;
-    this.#corked = [];
+    const [frames, bytes] = [this.#corked, this.#corkedBytes];
+    this.#uncork();
     if (this.#closed || frames.length === 0) return;
-    const [only] = frames;
-    const bytes = frames.length === 1 && only ? only : concatBytes(frames);
-    this.sentBytes += bytes.length;
-    this.#stream.write(bytes);
+    this.sentBytes += bytes;
+    if (frames.length > 1 && bytes <= SMALL_QUEUE_BYTES) this.#stream.write(concatBytes(frames));
+    else for (const frame of frames) this.#stream.write(frame);
+  }
+
+  #uncork(): void {
+    this.#corked = [];
+    this.#corkedBytes = 0;
   }
 
   /** Rejects with LinkError. */
@@ -202,6 +232,7 @@ export class Link {
     if (this.#closed) return;
     this.#closed = true;
     this.#heartbeat.cancel();
+    this.#countQueue();
     for (const { failed, timer } of this.#pending.values()) {
       timer.cancel();
       failed(new LinkError(`the link closed: ${reason}`));
@@ -349,7 +380,7 @@ export class Link {
   #dropUnread(): void {
     const reason = "the peer asks, and doesn't read the answers";
     this.#env.log.warn("peer.dropped", { reason, bytes: this.queuedBytes });
-    this.#corked = [];
+    this.#uncork();
     this.close(reason);
   }
 

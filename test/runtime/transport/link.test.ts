@@ -1,4 +1,5 @@
 import { describe, expect, it } from "vitest";
+import type { MemoryAccount } from "../../../src/runtime/env/memory-account.ts";
 import { encodeFrame, FRAME, MAX_FRAME_BYTES } from "../../../src/runtime/transport/frames.ts";
 import { type ClockExchange, Link, MAX_UNREAD_BYTES } from "../../../src/runtime/transport/link.ts";
 import { Caller } from "../../replica/caller.ts";
@@ -11,6 +12,7 @@ interface Scene {
   readonly peer: Caller;
   readonly link: Link;
   readonly exchanges: readonly ClockExchange[];
+  readonly account: MemoryAccount;
   nowMs(): number;
 }
 
@@ -30,7 +32,7 @@ async function withLink(run: (scene: Scene) => Promise<void>, asksTime = true, a
     const link = new Link(env, peer, handlers, 1_000);
     peer.sends(WELCOME);
     await kernel.sleep(1);
-    await run({ kernel, peer, link, exchanges, nowMs: () => env.clock.monotonicMs() });
+    await run({ kernel, peer, link, exchanges, account: env.account, nowMs: () => env.clock.monotonicMs() });
     link.close("the test is over");
   });
 }
@@ -148,5 +150,25 @@ describe("who asks and doesn't read", () => {
       await kernel.sleep(1);
       expect([peer.heard.filter(({ type }) => type === FRAME.response).length, link.isClosed]).toEqual([1, true]);
     });
+  });
+});
+
+it("a long queue counts in the account until the network has taken it, or the link is closed", async () => {
+  await withLink(async ({ peer, kernel, link, account }) => {
+    const counted = (): number => Math.round(account.bytesOf("replication") / 2 ** 20);
+    const send = (): void => link.send(FRAME.note, new Uint8Array(2 ** 20));
+    send();
+    send();
+    expect(counted()).toBe(4);
+    peer.queuedBytes = 2 ** 20;
+    await kernel.sleep(100);
+    expect(counted()).toBe(2);
+    peer.queuedBytes = 0;
+    await kernel.sleep(100);
+    expect(counted()).toBe(0);
+    send();
+    expect(counted()).toBe(2);
+    link.close("the peer is gone");
+    expect(counted()).toBe(0);
   });
 });

@@ -3,12 +3,14 @@ import { EVERYWHERE, type Shard } from "../../../cluster/placement/shard-map.ts"
 import type { HeldShard } from "../../../cluster/placement/shards/held-shard.ts";
 import type { Delivery, RouteOptions, Router } from "../../../db/api.ts";
 import { InputError } from "../../../kernel/assert.ts";
+import type { BufferedResponse } from "../../../runtime/env/env.ts";
 import type { Channel, Message } from "../../../runtime/transport/channels.ts";
 import { hasContent } from "../../listener/body.ts";
 import type { HttpRequest } from "../../listener/request.ts";
-import { type Api, apiOfShard, problemAnswer } from "../handler/api.ts";
+import { type Api, apiOfShard, mustFitBody, problemAnswer } from "../handler/api.ts";
 import {
   type AnyResponse,
+  bufferResponse,
   callOn,
   headOf,
   isRead,
@@ -82,7 +84,21 @@ export class ShardProxy {
 
   async #serveForwarded(held: HeldShard, channel: Channel, first: Message): Promise<void> {
     const request = callOn(channel, first);
-    await sendResponse(channel, await this.#handleLocally(held, request));
+    const response = await this.#handleLocally(held, request);
+    await sendResponse(
+      channel,
+      isStream(response) ? response : this.#ifRoom(request.call, await bufferResponse(response)),
+    );
+  }
+
+  /** A response waits in the link's queue for as long as the forwarding node is busy. */
+  #ifRoom(call: HttpRequest, response: BufferedResponse): BufferedResponse {
+    try {
+      if (response.body) mustFitBody(this.api, call, response.body);
+      return response;
+    } catch (error) {
+      return problemAnswer(this.api, call, error);
+    }
   }
 
   async #handleLocally(held: HeldShard, request: RoutedRequest): Promise<AnyResponse> {
@@ -115,6 +131,7 @@ export async function handleAt(
   try {
     const handler = handlers.get(route);
     if (!handler) throw new InputError("not-found", `the holder ${api.replica.node} has no call ${route}: upgrade it`);
+    budget?.receive(call.body?.length ?? 0);
     return await handler(budget ? { ...call, budget } : call, named);
   } catch (error) {
     return problemAnswer(api, call, error);

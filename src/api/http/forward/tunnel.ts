@@ -184,12 +184,13 @@ export async function bufferResponse(response: AnyResponse): Promise<BufferedRes
   return { status: response.status, headers: Object.fromEntries(response.headers), body };
 }
 
+/** A buffered response is sent at once, so that it counts in the account before the next one is checked. */
 export async function sendResponse(channel: Channel, response: AnyResponse): Promise<void> {
   if (isStream(response)) {
     channel.send({ head: { status: response.status, headers: Object.fromEntries(response.headers) } });
     return sendStream(channel, response.body);
   }
-  const { status, headers, body } = await bufferResponse(response);
+  const { status, headers, body } = isBuffered(response) ? response : await bufferResponse(response);
   channel.send({
     head: { status, headers },
     bytes: typeof body === "string" ? utf8(body) : (body ?? undefined),
