@@ -20,6 +20,8 @@ export const LOGIN_MS = 10_000;
 export const LOGIN_BYTES = 32_768;
 /** While commands run, the stream is paused once this much input waits. */
 const INPUT_BYTES = 2 ** 20;
+/** An unfinished command may keep this much input for as long as its client likes. Thousands of connections may do so. */
+const UNFINISHED_BYTES = 2 ** 10;
 /** Commands wait for a client that has not read this much. */
 const OUTPUT_BYTES = 2 ** 20;
 /** Many clients send a whole pipeline before they read. So input is still accepted meanwhile, and with this much of it, commands run on. */
@@ -131,7 +133,8 @@ export class RedisConnection implements Connection, Holder {
     this.#write();
     this.#settle();
     const { sentBytes, writtenBytes, unreadBytes } = this.#output;
-    if (this.#isBusy || this.#admittedBytes <= SMALL_BYTES) this.#sending.reset();
+    const holdsLittle = this.#admittedBytes <= SMALL_BYTES && this.#reader.bytes <= UNFINISHED_BYTES;
+    if (this.#isBusy || holdsLittle) this.#sending.reset();
     const isSlowSender = this.#sending.tick(this.#receivedBytes, Number.POSITIVE_INFINITY);
     // A busy node passes on only a piece in each turn of its event loop. That is not the fault of a client that takes each piece.
     const hasTakenAll = sentBytes >= this.#offeredBytes;
