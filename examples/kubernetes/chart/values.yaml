@@ -1,5 +1,5 @@
 # The image that examples/containers/Containerfile makes. The pods inherit its memory settings: NODE_OPTIONS,
-# MALLOC_TRIM_THRESHOLD_ and MALLOC_ARENA_MAX. To change one, name it in `settings` or `settingsFrom`.
+# MALLOC_TRIM_THRESHOLD_, MALLOC_MMAP_THRESHOLD_ and MALLOC_ARENA_MAX. To change one, name it in `settings` or `settingsFrom`.
 image:
   repository: starling
   tag: ""
