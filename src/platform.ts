@@ -153,3 +153,8 @@ export function hasParentEnded(parent: number): boolean {
 export function processStatusFile(): string | null {
   return process.platform === "linux" ? "/proc/self/status" : null;
 }
+
+/** Whether the system spreads new connections over the listening sockets that share a port. */
+export function spreadsConnections(): boolean {
+  return process.platform === "linux";
+}

@@ -21,8 +21,8 @@
 //   -------
 //   256 MiB
 //
-// Not in the sum are the caches of tokens, rules and scripts, the indexes of memberships, and the Lua engine, because few
-// nodes fill them. SQL statements run in another process, which needs 54 MB besides its budget. Each shard has its own
+// Not in the sum are the caches of tokens, rules and scripts, the indexes of memberships, the Lua engine and the thread that
+// writes files, because few nodes fill them. SQL statements run in another process, which needs 54 MB besides its budget. Each shard has its own
 // caches of sets and documents.
 //
 // These keep their size on every machine, because they bound one message, page or connection, and other programs rely
@@ -115,6 +115,8 @@ export interface MemorySizes {
   readonly documentCallBytes: number;
   /** All SQL statements together, sorting included. */
   readonly sqlBytes: number;
+  /** The threads that write the chunks of files. A write mostly waits for syncs, which a disk can batch. Each thread takes 12 MB. */
+  readonly blobWriters: number;
   /** The processes that may fill SQL tables at once. Without one, the node fills a table itself, which is slower. */
   readonly sqlCopiers: number;
 
@@ -181,6 +183,7 @@ export function memorySizes(limitBytes: number, heapLimitBytes: number): MemoryS
     localDocumentsBytes: ofHeap(1 / 8),
     documentCallBytes: Math.min(1_536 * MIB, heapRoomBytes),
     sqlBytes: scaled(256),
+    blobWriters: Math.max(1, Math.floor(4 * share)),
     sqlCopiers: Math.floor(2 * share),
 
     heapGrowthPercent: isAmple ? null : Math.max(30, Math.round(100 * share)),

@@ -4,6 +4,7 @@ import { join } from "node:path";
 import { afterAll, describe, expect, it } from "vitest";
 import type { BlobStore } from "../../src/storage/blobs/blob-store.ts";
 import { BlobImage, memoryBlobs } from "../../src/storage/blobs/memory.ts";
+import { Semaphore } from "../../src/storage/mutex.ts";
 
 // This module starts a worker from a compiled file.
 const COMPILED = new URL("../../dist/src/runtime/env/real/blob-files.js", import.meta.url).href;
@@ -22,7 +23,7 @@ async function namesIn(store: BlobStore): Promise<string[]> {
 const image = new BlobImage();
 describe.each([
   ["in memory", () => memoryBlobs(image)],
-  ["in files", () => blobFiles(join(root, "chunks"))],
+  ["in files", () => blobFiles(join(root, "chunks"), new Semaphore(4))],
 ])("blobs %s", (_, open) => {
   it("are none at first, and looking creates nothing", async () => {
     const store = open();
@@ -53,7 +54,7 @@ it("a listing removes what a crash left unfinished, and spares a write that is u
   const folder = join(root, "chunks", "bbb");
   await Promise.all(["old", "new"].map((name) => writeFile(join(folder, `.unfinished-${name}`), "")));
   await utimes(join(folder, ".unfinished-old"), 0, 0);
-  expect([await namesIn(blobFiles(join(root, "chunks"))), (await readdir(folder)).sort()]).toEqual([
+  expect([await namesIn(blobFiles(join(root, "chunks"), new Semaphore(4))), (await readdir(folder)).sort()]).toEqual([
     [B],
     [".unfinished-new", B],
   ]);
@@ -61,11 +62,13 @@ it("a listing removes what a crash left unfinished, and spares a write that is u
 
 it("a disk that refuses gives a BlobError", async () => {
   await writeFile(join(root, "file"), "");
-  await expect(blobFiles(join(root, "file")).put(A, Uint8Array.of(1))).rejects.toMatchObject({ name: "BlobError" });
+  await expect(blobFiles(join(root, "file"), new Semaphore(4)).put(A, Uint8Array.of(1))).rejects.toMatchObject({
+    name: "BlobError",
+  });
 });
 
 it("the size counts the blobs that were there, and follows writes and removals", async () => {
-  const store = blobFiles(join(root, "chunks"));
+  const store = blobFiles(join(root, "chunks"), new Semaphore(4));
   await expect.poll(() => store.sizeBytes()).toBe(1);
   await store.put(A, new Uint8Array(10));
   await store.put(A, new Uint8Array(20));

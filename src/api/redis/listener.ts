@@ -1,4 +1,5 @@
 import { utf8 } from "../../kernel/bytes.ts";
+import { hasRoomForConnection } from "../../runtime/env/connections.ts";
 import { type Address, formatAddress, type Stream } from "../../runtime/env/env.ts";
 import type { Closer } from "../../storage/close-all.ts";
 import type { GatewayParts } from "../gateway/gateway.ts";
@@ -36,7 +37,7 @@ export async function listen(
   };
   const idPrefix = `redis-${env.rng.u32().toString(16)}`;
   const accept = (stream: Stream): void => {
-    if (connections.size >= config.limits.connections) {
+    if (connections.size >= config.limits.connections || !hasRoomForConnection(env.account, connections.size)) {
       stream.write(utf8("-ERR max number of clients reached\r\n"));
       stream.close();
       return;

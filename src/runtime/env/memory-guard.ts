@@ -22,8 +22,10 @@ const BUFFER_GROWTH_SHARE = 1 / 16;
 const LEFT_SHARE = 3 / 4;
 /** Above this part, the excess is overhead. The rest is for the program's files, and for the SQL process. */
 const EXCESS_SHARE = 0.72;
-/** The allocator may keep freed memory for reuse, which looks like overhead. So half of the account always stays usable. */
+/** The allocator may keep freed memory for reuse, which looks like overhead. So half of the account stays usable. */
 const OVERHEAD_SHARE = 1 / 2;
+/** Above this part of the limit, that half shrinks too, twice as fast as the process grows. */
+const CRITICAL_SHARE = 0.8;
 /** Background threads return the freed pages of the heap shortly after a collection. */
 const SETTLE_MS = 100;
 
@@ -101,8 +103,12 @@ export class MemoryGuard {
   #chargeOverhead(): void {
     this.#timer = null;
     const { limitBytes } = this.#process;
-    const excess = Math.max(0, Math.ceil(this.#measure() - EXCESS_SHARE * limitBytes));
-    this.#overhead.resize(Math.min(excess, Math.floor(OVERHEAD_SHARE * this.#account.bytesMax)));
+    const { bytesMax } = this.#account;
+    const usedBytes = this.#measure();
+    const above = (share: number): number => Math.max(0, Math.ceil(usedBytes - share * limitBytes));
+    const excess = above(EXCESS_SHARE);
+    const overhead = Math.min(excess, Math.floor(OVERHEAD_SHARE * bytesMax)) + 2 * above(CRITICAL_SHARE);
+    this.#overhead.resize(Math.min(overhead, bytesMax));
     if (excess === 0) return;
     // Work that has ended since may have left garbage, and no further work may come to start a collection.
     if (this.#releasedBytes > GROWTH_SHARE * limitBytes) this.#collect();

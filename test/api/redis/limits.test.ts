@@ -7,6 +7,7 @@ import { Keyspace } from "../../../src/api/redis/keyspace.ts";
 import { present } from "../../../src/kernel/assert.ts";
 import { seededRng } from "../../../src/kernel/rng.ts";
 import type { Config } from "../../../src/runtime/config/types.ts";
+import { GRANTED_CONNECTIONS } from "../../../src/runtime/env/connections.ts";
 import type { MemoryClaim } from "../../../src/runtime/env/memory-account.ts";
 import { settingsOf } from "../../runtime/config/settings-of.ts";
 import { DISK_TOKEN, type SimCluster, type SimClusterOptions } from "../../sim/cluster.ts";
@@ -364,6 +365,19 @@ describe("in an account of 12 MiB", () => {
       expect([closed.length, client.isClosed]).toEqual([2, false]);
     }));
 
+  it("clients that leave small commands unfinished are closed while memory is short", () =>
+    withSmallAccount(async (c, { closed, fill }) => {
+      const [idle, ...stalled] = await connectAll(c, 301);
+      for (const client of stalled) void client.sendBytes(raw(`*2\r\n$4\r\nECHO\r\n$12000\r\n${"x".repeat(11_999)}`));
+      await c.kernel.sleep(5_000);
+      expect(closed).toEqual([]);
+      const others = fill();
+      others.resize(others.bytes + MIB);
+      await c.until(() => closed.length > 0, 5_000, "a stalled client is closed");
+      expect(await idle?.send("PING")).toBe("+PONG");
+      others.release();
+    }));
+
   it("a client that takes all it gets isn't closed because a busy node sends little", () =>
     withSmallAccount(async (c, { closed, fill }) => {
       const client = await connect(c, "eu");
@@ -418,6 +432,19 @@ describe("in an account of 12 MiB", () => {
       expect(client.isClosed).toBe(false);
     }));
 });
+
+it("a process that is larger than its plan refuses further connections", () =>
+  withNode(
+    async (c) => {
+      await Promise.all(times(GRANTED_CONNECTIONS, "eu").map((node) => connect(c, node)));
+      const overhead = present(c.member("eu").node, "the node runs").env.account.claim("overhead");
+      overhead.resize(1);
+      expect(await (await connect(c, "eu")).send("PING")).toBe("-ERR max number of clients reached");
+      overhead.release();
+      expect(await (await connect(c, "eu")).send("PING")).toBe("+PONG");
+    },
+    { connections: 1_000 },
+  ));
 
 it("a connection counts towards limits.connections until its last command has run", () =>
   withNode(

@@ -9,11 +9,12 @@ import { expect, onTestFinished, test, vi } from "vitest";
 import { WebSocket } from "ws";
 import { present } from "../../../src/kernel/assert.ts";
 import type { Log } from "../../../src/runtime/env/env.ts";
-import { REQUEST_BYTES } from "../../../src/runtime/env/real/arriving-requests.ts";
+import { LARGE_REQUEST_BYTES, REQUEST_BYTES } from "../../../src/runtime/env/real/arriving-requests.ts";
 import { makeRealEnv } from "../../../src/runtime/env/real/env.ts";
 import { writeCertificate } from "./certificate-kit.ts";
 
 const silentLog: Log = { info() {}, warn() {}, error() {}, debug() {}, child: () => silentLog };
+const LARGE = LARGE_REQUEST_BYTES / REQUEST_BYTES;
 const PATIENCE = { timeout: 20_000 };
 
 /** A server of a node with 256 MiB, whose handler waits for each body. */
@@ -33,6 +34,7 @@ async function smallServer(tls?: Awaited<ReturnType<typeof writeCertificate>>["t
     socket.write(`PUT / HTTP/1.1\r\nHost: a\r\nContent-Length: ${bodyBytes}\r\n\r\n`);
     return socket;
   };
+  /** In small requests. */
   const counted = () => (account.bytesMax - account.freeBytes("requests")) / REQUEST_BYTES;
   return { account, begin, counted, port: listener.local.port };
 }
@@ -49,15 +51,15 @@ test("a request counts until its body has arrived, or its client has left", asyn
 
 test("stalled uploads leave half of the account, and further ones are refused and closed", async () => {
   const { account, begin, counted } = await smallServer();
-  const fitting = Math.floor(account.bytesMax / 2 / REQUEST_BYTES) + 1;
+  const fitting = Math.floor(account.bytesMax / 2 / LARGE_REQUEST_BYTES) + 1;
   for (let i = 0; i < fitting; i++) begin(1_000_000);
-  await vi.waitFor(() => expect(counted()).toBe(fitting), PATIENCE);
+  await vi.waitFor(() => expect(counted()).toBe(fitting * LARGE), PATIENCE);
 
   const refused = begin(1_000_000);
   expect((await refused.toArray()).join("")).toMatch(/^HTTP\/1.1 503 .*retry-after: 1.*"type":"overloaded"/s);
 
   const small = begin(2);
-  await vi.waitFor(() => expect(counted()).toBe(fitting + 1), PATIENCE);
+  await vi.waitFor(() => expect(counted()).toBe(fitting * LARGE + 1), PATIENCE);
   small.write("ab");
   expect(String(await once(small, "data"))).toMatch(/^HTTP\/1.1 200 /);
 });
@@ -75,9 +77,9 @@ test("uploads over HTTP/2 count too, and a refusal leaves their connection open"
     present(sessions[index % sessions.length], "the session")
       .request({ ":method": "PUT", "content-length": bodyBytes })
       .on("error", () => {});
-  const fitting = Math.floor(account.bytesMax / 2 / REQUEST_BYTES) + 1;
+  const fitting = Math.floor(account.bytesMax / 2 / LARGE_REQUEST_BYTES) + 1;
   for (let i = 0; i < fitting; i++) begin(i, 1_000_000);
-  await vi.waitFor(() => expect(counted()).toBe(fitting), PATIENCE);
+  await vi.waitFor(() => expect(counted()).toBe(fitting * LARGE), PATIENCE);
 
   const refused = begin(0, 1_000_000);
   const closed = new Promise((resolve) => refused.resume().once("close", resolve));
@@ -85,7 +87,7 @@ test("uploads over HTTP/2 count too, and a refusal leaves their connection open"
   await closed;
 
   expect((await begin(0, 2).end("ab").toArray()).join("")).toBe("2");
-  await vi.waitFor(() => expect(counted()).toBe(fitting), PATIENCE);
+  await vi.waitFor(() => expect(counted()).toBe(fitting * LARGE), PATIENCE);
 });
 
 test("a request whose client has reset the connection before it was accepted isn't started", async ({ skip }) => {

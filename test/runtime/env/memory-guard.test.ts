@@ -46,11 +46,14 @@ test("garbage that dies young needs no full collections", () => {
   expect([size.peakMib < 170, size.collections]).toEqual([true, 0]);
 });
 
-test("a process that stays too large accepts less work, but at least half, and all again once it has shrunk", () => {
-  const { account, size, serve, advance } = guarded(240);
+test("a process that stays too large accepts less work, none if it nears its limit, and all again once it has shrunk", () => {
+  const { account, size, serve, advance } = guarded(200);
   serve(1);
   advance(1_000);
-  expect(account.freeBytes("requests")).toBe(26 * MIB);
+  expect(account.freeBytes("requests") / MIB).toBeCloseTo(33.3, 1);
+  size.liveMib = 225;
+  advance(1_000);
+  expect(account.freeBytes("requests")).toBe(0);
   size.liveMib = 100;
   advance(1_000);
   expect(account.freeBytes("requests")).toBe(52 * MIB);

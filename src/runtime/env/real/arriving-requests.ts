@@ -7,14 +7,16 @@ import { LARGE_BODY_BYTES } from "../responses.ts";
 
 /** Measured with slow uploads: the Request, its streams, the handler's state and the last chunk. */
 export const REQUEST_BYTES: number = 64 * 2 ** 10;
+/** A fast client with a large body also fills the buffers of those streams. */
+export const LARGE_REQUEST_BYTES: number = 256 * 2 ** 10;
 /** These requests may always take this share of the account, so that their handlers can let them wait for room. */
-const GRANTED_SHARE = 1 / 8;
+const GRANTED_SHARE = 1 / 6;
 /** Beyond that, those with large bodies leave this share free. Otherwise none of them might have room to finish. */
 const SPARED_SHARE = 1 / 2;
 
 export class ArrivingRequests {
   readonly #account: MemoryAccount;
-  #count = 0;
+  #bytes = 0;
 
   constructor(account: MemoryAccount) {
     this.#account = account;
@@ -26,12 +28,12 @@ export class ArrivingRequests {
     const { bytesMax } = this.#account;
     const claim = this.#account.claim("requests");
     const isSmall = Number(incoming.headers["content-length"]) <= LARGE_BODY_BYTES;
-    const isGranted = this.#count * REQUEST_BYTES < GRANTED_SHARE * bytesMax;
+    const isGranted = this.#bytes < GRANTED_SHARE * bytesMax;
     if (!isGranted && !claim.tryResize(isSmall ? REQUEST_BYTES : Math.floor(SPARED_SHARE * bytesMax))) return false;
-    claim.resize(REQUEST_BYTES);
-    this.#count += 1;
+    claim.resize(isSmall ? REQUEST_BYTES : LARGE_REQUEST_BYTES);
+    this.#bytes += claim.bytes;
     const release = (): void => {
-      if (claim.bytes > 0) this.#count -= 1;
+      this.#bytes -= claim.bytes;
       claim.release();
     };
     // A request of HTTP/2 closes only with its response.

@@ -5,6 +5,7 @@ import { assert } from "../../../kernel/assert.ts";
 import { fromUtf8, utf8 } from "../../../kernel/bytes.ts";
 import { BLOB_NAME, BlobError, type BlobStore } from "../../../storage/blobs/blob-store.ts";
 import { DiskSpace } from "../../../storage/disk-space.ts";
+import type { Semaphore } from "../../../storage/mutex.ts";
 import { directoryTarget } from "./backup-targets/directory.ts";
 import { writeBlob } from "./blob-writers.ts";
 import { noteShortLived } from "./buffer-gc.ts";
@@ -17,8 +18,9 @@ const NOTE = "note";
 /** No write takes this long, so an unfinished file of this age was left by a crash. */
 const ABANDONED_AFTER_MS = 3_600_000;
 
-/** Stores blobs in a folder, which is created on the first write. */
-export function blobFiles(root: string): BlobStore {
+/** Stores blobs in a folder, which is created on the first write.
+ *  @param writers limits the concurrent writes of all stores that share it */
+export function blobFiles(root: string, writers: Semaphore): BlobStore {
   const files = directoryTarget(root);
   const space = new DiskSpace(root, false, () => statfs(root).catch(() => statfs(dirname(root))));
   /** The folders that are known to be durable and need no further sync. Each sync flushes the disk, which delays commits. */
@@ -43,7 +45,9 @@ export function blobFiles(root: string): BlobStore {
       const path = join(root, pathOf(name));
       const fresh = [dirname(path), root].filter((folder) => !durable.has(folder));
       noteShortLived(bytes.length);
-      const replacedBytes = await writeBlob({ path, bytes, unsynced: fresh.map(dirname) }).catch(throwBlobError);
+      const replacedBytes = await writeBlob(writers, { path, bytes, unsynced: fresh.map(dirname) }).catch(
+        throwBlobError,
+      );
       for (const folder of fresh) durable.add(folder);
       if (counted) counted.sizeBytes += bytes.length - replacedBytes;
     },

@@ -1,15 +1,13 @@
 import { once } from "node:events";
 import { extname } from "node:path";
 import { Worker } from "node:worker_threads";
-import { Semaphore } from "../../../storage/mutex.ts";
+import type { Semaphore } from "../../../storage/mutex.ts";
 import type { BlobWrite, BlobWritten } from "./blob-files.worker.ts";
 
 // The pool of threads that write the blobs of this process. A thread starts when it is needed, and ends when it is idle.
 
 // The worker is next to this file, both in the compiled output and in the package (bin/program.mjs).
 const WORKER = new URL(`./blob-files.worker${extname(import.meta.url)}`, import.meta.url);
-/** A write mostly waits for syncs, which a disk can batch. Each thread takes about 10 MB. */
-const THREADS_MAX = 4;
 const IDLE_MS = 60_000;
 
 interface Writer {
@@ -19,11 +17,11 @@ interface Writer {
   timer?: NodeJS.Timeout;
 }
 
-const slots = new Semaphore(THREADS_MAX);
 const idle: Writer[] = [];
 
-/** Resolves when the file is durable, with the size of the file that it has replaced. */
-export function writeBlob(job: BlobWrite): Promise<number> {
+/** Resolves when the file is durable, with the size of the file that it has replaced.
+ *  @param slots limits the number of threads */
+export function writeBlob(slots: Semaphore, job: BlobWrite): Promise<number> {
   return slots.run(async () => {
     const writer: Writer = idle.pop() ?? { worker: new Worker(WORKER, { execArgv: [] }), memory: new Uint8Array() };
     const { length } = job.bytes;

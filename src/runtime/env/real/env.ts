@@ -6,6 +6,7 @@ import type { MemorySizes } from "../../../kernel/memory-sizes.ts";
 import type { Rng } from "../../../kernel/rng.ts";
 import { seededRng } from "../../../kernel/rng.ts";
 import { textOf } from "../../../kernel/text-encoding.ts";
+import { Semaphore } from "../../../storage/mutex.ts";
 import type { CertificateFiles, Clock, Disk, Env, Log, StreamUse, Timer, Timers } from "../env.ts";
 import { MemoryAccount } from "../memory-account.ts";
 import { makeAead } from "./aead.ts";
@@ -17,6 +18,7 @@ import { bindRealDatagrams } from "./datagrams.ts";
 import { resolveReal, resolveRealServices } from "./dns.ts";
 import { serveRealHttp } from "./http.ts";
 import { getReal } from "./http-get.ts";
+import { listeningSocketsFor } from "./listening.ts";
 import { realMemory } from "./memory-limit.ts";
 import { listenPostgres } from "./postgres.ts";
 import { listenRedis } from "./redis.ts";
@@ -48,6 +50,7 @@ export function makeRealEnv(parts: RealParts): Env {
   const unsent = new UnsentResponses(account, timers);
   const certificatesFor = (use: StreamUse | undefined): Certificates | undefined =>
     use === "peers" ? certificates : undefined;
+  const listeningSockets = listeningSocketsFor(memory.limitBytes);
   return {
     clock,
     timers,
@@ -56,13 +59,13 @@ export function makeRealEnv(parts: RealParts): Env {
       bindDatagrams: (local, onPacket) => bindRealDatagrams(local, onPacket, log),
       listen(local, onStream, use) {
         if (use === "postgres") return listenPostgres(local, onStream, log, certificates);
-        if (use === "redis") return listenRedis(local, onStream, log, certificates);
+        if (use === "redis") return listenRedis({ local, sockets: listeningSockets }, onStream, log, certificates);
         return listenReal(local, onStream, log, certificatesFor(use));
       },
       connect: (to, timeoutMs, use) => connectReal(to, timeoutMs, certificatesFor(use)),
       serveHttp: (local, handler, limits, buffered, sockets) =>
         serveRealHttp(
-          local,
+          { local, sockets: listeningSockets },
           { handler, buffered, sockets, certificates, unsent, hasThread: buffered && clientThreads > 0 },
           limits,
           log,
@@ -71,7 +74,7 @@ export function makeRealEnv(parts: RealParts): Env {
       resolveServices: resolveRealServices,
       httpGet: getReal,
     },
-    disk: realDisk(memory.sizes),
+    disk: realDisk(memory.sizes, new Semaphore(memory.sizes.blobWriters)),
     account,
     archives: realArchives,
     sha256,
@@ -138,7 +141,7 @@ const timers: Timers = {
   },
 };
 
-const realDisk = (sizes: MemorySizes): Disk => ({
+const realDisk = (sizes: MemorySizes, blobWriters: Semaphore): Disk => ({
   // Loaded when needed: the CLI and tests of the network have no use for SQLite's native part.
   async openStore(dataDir: string, use?: "shard") {
     const { openSqliteStore } = await import("../../../storage/sqlite/store.ts");
@@ -151,7 +154,7 @@ const realDisk = (sizes: MemorySizes): Disk => ({
   },
   listStores,
   removeStore,
-  openBlobs: (dataDir) => blobFiles(join(dataDir, "chunks")),
+  openBlobs: (dataDir) => blobFiles(join(dataDir, "chunks"), blobWriters),
   async openRaftStore(dataDir: string) {
     const { openSqliteRaft } = await import("../../../storage/sqlite/raft-store.ts");
     return openSqliteRaft(dataDir);

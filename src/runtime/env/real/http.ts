@@ -14,6 +14,7 @@ import type { Duplex } from "node:stream";
 import type { TLSSocket } from "node:tls";
 import { promisify } from "node:util";
 import { getRequestListener, RequestError } from "@hono/node-server";
+import { hasRoomForConnection } from "../connections.ts";
 import {
   type Address,
   type BufferedHandler,
@@ -26,14 +27,16 @@ import {
   type Log,
   type SocketHandler,
 } from "../env.ts";
+import type { MemoryAccount } from "../memory-account.ts";
 import { isPaced } from "../responses.ts";
 import { ArrivingRequests } from "./arriving-requests.ts";
 import { noteShortLived } from "./buffer-gc.ts";
 import { type ConnectionState, FastPathConnection, type FastPathParts } from "./http-fast-path.ts";
 import { closing, type Http2Parts, isHttp2, isTooLarge, makeHttp2, PROTOCOLS, socketOf } from "./http2.ts";
 import { detectTls } from "./https.ts";
+import { type Binding, listen } from "./listening.ts";
 import { DOT_SEGMENT } from "./llhttp.ts";
-import { bindError, listenOptions, localAddress, unmapped } from "./node-types.ts";
+import { localAddress, unmapped } from "./node-types.ts";
 import { SocketThread } from "./socket-thread/socket-thread.ts";
 import type { Certificates } from "./tls.ts";
 import { TrafficMeter } from "./traffic.ts";
@@ -69,7 +72,7 @@ export interface Handlers {
 }
 
 export async function serveRealHttp(
-  local: Address,
+  binding: Binding,
   { handler, buffered, sockets, unsent, certificates, hasThread }: Handlers,
   limits: HttpLimits,
   log: Log,
@@ -148,11 +151,12 @@ export async function serveRealHttp(
   takeConnections(
     server,
     connections,
+    unsent.account,
     takeHttp2,
     buffered && { handler: buffered, limits, answerLater, failed, by, unsent },
   );
-  const listen = hasThread ? listenInThread : listenHere;
-  const port = await listen({ local, server, options, connections, limits, certificates, log });
+  const open = hasThread ? listenInThread : listenHere;
+  const port = await open({ binding, server, options, connections, limits, certificates, log });
   const close = (): Promise<void> => {
     closeSockets?.();
     return connections.close(port);
@@ -172,7 +176,7 @@ function admissionOf(arriving: ArrivingRequests, limits: HttpLimits): Http2Parts
 }
 
 interface PortParts {
-  readonly local: Address;
+  readonly binding: Binding;
   readonly server: Server;
   /** The options with which the server was created. */
   readonly options: ServerOptions;
@@ -192,19 +196,14 @@ interface Port {
   abort?(): void;
 }
 
-async function listenHere({ local, server, connections, limits, certificates, log }: PortParts): Promise<Port> {
-  const logDrops = dropLogger(local, limits, log);
+async function listenHere({ binding, server, connections, limits, certificates, log }: PortParts): Promise<Port> {
+  const logDrops = dropLogger(binding.local, limits, log);
   server.on("drop", () => logDrops(1));
   if (certificates && server instanceof SecureServer) {
     sniffTls(server, connections, limits, certificates);
     certificates.renew(server, () => certificates.forClients);
   }
-  try {
-    server.listen(listenOptions(local));
-    await once(server, "listening");
-  } catch (error) {
-    throw bindError(local, error as NodeJS.ErrnoException);
-  }
+  await listen(server, binding);
   server.on("error", (error) => log.warn("http.error", { error: error.message }));
   return {
     local: localAddress(server.address()),
@@ -213,7 +212,9 @@ async function listenHere({ local, server, connections, limits, certificates, lo
   };
 }
 
-async function listenInThread({ local, server, options, limits, certificates, log }: PortParts): Promise<Port> {
+async function listenInThread({ binding, server, options, limits, certificates, log }: PortParts): Promise<Port> {
+  // The thread's turns are short, so one socket is enough.
+  const { local } = binding;
   const thread = new SocketThread({
     local,
     options,
@@ -278,6 +279,7 @@ function setLimits(server: Server, limits: HttpLimits): Server {
 function takeConnections(
   server: Server,
   connections: Connections,
+  account: MemoryAccount,
   takeHttp2: (socket: Socket) => void,
   buffered: Pick<FastPathParts, "handler" | "limits" | "answerLater" | "failed" | "by" | "unsent"> | undefined,
 ): void {
@@ -297,6 +299,7 @@ function takeConnections(
     // The client has reset the connection while it waited to be accepted. Its request can still be read, but nobody would get the response.
     if (!socket.remoteAddress) return void socket.destroy();
     if (isHttp2(socket)) return takeHttp2(socket);
+    if (!hasRoomForConnection(account, connections.count)) return refuseConnection(socket);
     if (parts && FastPathConnection.take(socket, parts)) return;
     connections.add(socket);
     handOver(socket);
@@ -402,6 +405,11 @@ class Connections {
   readonly meter = new TrafficMeter();
   isClosing = false;
 
+  /** A connection with TLS counts twice, as its memory does. */
+  get count(): number {
+    return this.#states.size;
+  }
+
   add(socket: Socket): ConnectionState {
     this.meter.add(socket);
     return this.addRaw(socket);
@@ -478,6 +486,10 @@ const OVERLOADED: Problem = {
   type: "overloaded",
   detail: "this node has no memory left for another request with a body: retry shortly",
 };
+const NO_ROOM: Problem = {
+  ...OVERLOADED,
+  detail: "this node has no memory left for another connection: retry shortly",
+};
 const HEADERS_TOO_LARGE: Problem = {
   status: 431,
   type: "headers-too-large",
@@ -510,13 +522,28 @@ function sendProblem(outgoing: ServerResponse, problem: Problem): void {
 function refuseBody(incoming: IncomingMessage, outgoing: ServerResponse): void {
   sendProblem(outgoing, OVERLOADED);
   if ("stream" in incoming) return; // HTTP/2 ends the request by itself
-  const { socket } = incoming;
-  const stopReading = (): void => {
-    if (incoming.complete) return;
-    socket.pause();
-    setTimeout(() => socket.destroy(), REFUSED_BODY_MS).unref();
-  };
-  setTimeout(stopReading, REFUSAL_LINGER_MS).unref();
+  setTimeout(() => incoming.complete || stopReading(incoming.socket), REFUSAL_LINGER_MS).unref();
+}
+
+/** Responds without reading a request. What the client sends is treated like a refused body. */
+function refuseConnection(socket: Socket): void {
+  socket.on("error", () => {}).end(closingResponse(NO_ROOM));
+  socket.resume();
+  setTimeout(stopReading, REFUSAL_LINGER_MS, socket).unref();
+}
+
+function stopReading(socket: Socket): void {
+  socket.pause();
+  setTimeout(() => socket.destroy(), REFUSED_BODY_MS).unref();
+}
+
+function closingResponse(problem: Problem): string {
+  const body = problemBody(problem);
+  const retry = problem.status === 503 ? "Retry-After: 1\r\n" : "";
+  return (
+    `HTTP/1.1 ${problem.status} ${STATUS_CODES[problem.status]}\r\nContent-Type: ${PROBLEM_TYPE}\r\n${retry}` +
+    `${ALLOW_ORIGIN}: *\r\nContent-Length: ${body.length}\r\nConnection: close\r\n\r\n${body}`
+  );
 }
 
 function problemBody(problem: Problem): string {
@@ -547,12 +574,7 @@ function refuse(error: NodeJS.ErrnoException, socket: Duplex & { _httpMessage?: 
     });
     return;
   }
-  const problem = PROBLEMS.get(error.code ?? "") ?? BAD_REQUEST;
-  const body = problemBody(problem);
-  socket.end(
-    `HTTP/1.1 ${problem.status} ${STATUS_CODES[problem.status]}\r\nContent-Type: ${PROBLEM_TYPE}\r\n` +
-      `${ALLOW_ORIGIN}: *\r\nContent-Length: ${body.length}\r\nConnection: close\r\n\r\n${body}`,
-  );
+  socket.end(closingResponse(PROBLEMS.get(error.code ?? "") ?? BAD_REQUEST));
   // A handler that waits for the rest of the request must be notified at once. Otherwise keep reading for a moment: closing with
   // unread bytes resets the connection, and the client would lose the response.
   if (socket._httpMessage) (socket as Socket).destroySoon();

@@ -15,8 +15,8 @@ export function isPort(port: number): boolean {
   return Number.isInteger(port) && port > 0 && port < 65_536;
 }
 
-/** Node accepts one connection in each turn of its event loop, so those of a burst wait at a busy node. Beyond Node's default of 511,
- *  the system would drop or reset them. This is the default of `limits.connections`, and the most that Linux allows by default. */
+/** The connections of a burst wait at a busy node. Beyond Node's default of 511, the system would drop or reset them. This is the
+ *  default of `limits.connections`, and the most that Linux allows by default. */
 const BACKLOG = 4_096;
 
 export function listenOptions({ host, port }: Address): ListenOptions {

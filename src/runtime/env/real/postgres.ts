@@ -20,7 +20,7 @@ export function listenPostgres(
 ): Promise<Listener> {
   const serverFor = (take: TakeSocket): Server =>
     createServer(TCP, certificates ? (socket) => upgradeToTls(socket, certificates, take, log) : take);
-  return listenWith(serverFor, (socket) => onStream(new RealStream(socket)), local, log);
+  return listenWith(serverFor, (socket) => onStream(new RealStream(socket)), { local }, log);
 }
 
 function upgradeToTls(socket: Socket, certificates: Certificates, take: (socket: Socket) => void, log: Log): void {

@@ -1,7 +1,8 @@
 import { createServer, type Server } from "node:net";
 import { createServer as createSecureServer, type SecureContextOptions } from "node:tls";
-import type { Address, Listener, Log, Stream } from "../env.ts";
+import type { Listener, Log, Stream } from "../env.ts";
 import { detectTls } from "./https.ts";
+import type { Binding } from "./listening.ts";
 import { HANDSHAKE_MS, listenWith, RealStream, type TakeSocket, TCP } from "./streams.ts";
 import type { Certificates } from "./tls.ts";
 
@@ -11,14 +12,16 @@ const HALF_OPEN = { ...TCP, allowHalfOpen: true };
 
 /** Listens for Redis clients, which begin with the TLS handshake if they use TLS. */
 export function listenRedis(
-  local: Address,
+  binding: Binding,
   onStream: (stream: Stream) => void,
   log: Log,
   certificates?: Certificates,
 ): Promise<Listener> {
   const serverFor = (take: TakeSocket): Server =>
     certificates ? makeSecureServer(certificates, take) : createServer(HALF_OPEN, take);
-  return listenWith(serverFor, (socket) => onStream(new RealStream(socket)), local, log);
+  // A connection without an address was reset while it waited to be accepted, so nobody would get its replies.
+  const take: TakeSocket = (socket) => (socket.remoteAddress ? onStream(new RealStream(socket)) : socket.destroy());
+  return listenWith(serverFor, take, binding, log);
 }
 
 function makeSecureServer(certificates: Certificates, take: TakeSocket): Server {

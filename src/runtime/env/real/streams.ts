@@ -1,4 +1,3 @@
-import { once } from "node:events";
 import { connect, createServer, type Server, type Socket } from "node:net";
 import { connect as connectSecurely, createServer as createSecureServer, TLSSocket } from "node:tls";
 import { promisify } from "node:util";
@@ -6,7 +5,8 @@ import { assert } from "../../../kernel/assert.ts";
 import { type Address, formatAddress, type Listener, type Log, type Stream, type StreamHandlers } from "../env.ts";
 import { attemptsWithin } from "./address-attempts.ts";
 import { detectTls } from "./https.ts";
-import { bindError, isPort, listenOptions, localAddress, plainBytes, remoteAddress } from "./node-types.ts";
+import { type Binding, listen } from "./listening.ts";
+import { isPort, localAddress, plainBytes, remoteAddress } from "./node-types.ts";
 import { type Certificates, peerVerifierOf, UNTRUSTED } from "./tls.ts";
 import { TrafficMeter } from "./traffic.ts";
 
@@ -32,7 +32,7 @@ export async function listenReal(
 ): Promise<Listener> {
   const serverFor = (take: TakeSocket): Server =>
     certificates ? makeSecureServer(certificates, take, log) : createServer(TCP, take);
-  return listenWith(serverFor, (socket) => onStream(new RealStream(socket, certificates)), local, log);
+  return listenWith(serverFor, (socket) => onStream(new RealStream(socket, certificates)), { local }, log);
 }
 
 /** Takes an accepted connection, after its TLS handshake if it has one. */
@@ -42,7 +42,7 @@ export type TakeSocket = (socket: Socket) => void;
 export async function listenWith(
   serverFor: (take: TakeSocket) => Server,
   take: TakeSocket,
-  local: Address,
+  binding: Binding,
   log: Log,
 ): Promise<Listener> {
   const meter = new TrafficMeter();
@@ -50,12 +50,7 @@ export async function listenWith(
     meter.add(socket);
     take(socket);
   });
-  try {
-    server.listen(listenOptions(local));
-    await once(server, "listening");
-  } catch (error) {
-    throw bindError(local, error as NodeJS.ErrnoException);
-  }
+  await listen(server, binding);
   server.on("error", (error) => log.warn("listener.error", { error: error.message }));
   return {
     local: localAddress(server.address()),

@@ -93,7 +93,7 @@ memory minus 32 MiB.`,
       ["memory of one line of an import", "as much as one request", "`line-too-large`"],
       [
         "memory of a request whose body is still arriving",
-        `${bytes(arrivingRequests.REQUEST_BYTES)} besides the body`,
+        `${bytes(arrivingRequests.REQUEST_BYTES)} besides the body; ${bytes(arrivingRequests.LARGE_REQUEST_BYTES)} if that is large or of unknown size`,
         "503 `overloaded`; the connection is closed if the body doesn't end soon",
       ],
       [
