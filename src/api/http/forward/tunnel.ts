@@ -12,7 +12,7 @@ import {
 } from "../../../db/api.ts";
 import { EMPTY_BYTES, utf8 } from "../../../kernel/bytes.ts";
 import type { BufferedResponse, HeaderView } from "../../../runtime/env/env.ts";
-import type { Channel, Message } from "../../../runtime/transport/channels.ts";
+import { type Channel, type Message, REPORT_BYTES, UNREAD_BYTES_MAX } from "../../../runtime/transport/channels.ts";
 import { parseBody } from "../../../runtime/transport/frames.ts";
 import { callerFrom, grantsText } from "../../../security/auth/principal.ts";
 import { bodyError, readBody } from "../../listener/body.ts";
@@ -191,11 +191,15 @@ export async function sendResponse(channel: Channel, response: AnyResponse): Pro
     return sendStream(channel, response.body);
   }
   const { status, headers, body } = isBuffered(response) ? response : await bufferResponse(response);
-  channel.send({
-    head: { status, headers },
-    bytes: typeof body === "string" ? utf8(body) : (body ?? undefined),
-    isLast: true,
-  });
+  const head = { status, headers };
+  const bytes = typeof body === "string" ? utf8(body) : (body ?? EMPTY_BYTES);
+  if (bytes.length <= UNREAD_BYTES_MAX) return channel.send({ head, bytes, isLast: true });
+  // Too long for one message.
+  channel.send({ head });
+  for (let at = 0; at < bytes.length; at += REPORT_BYTES) {
+    await channel.room();
+    channel.send({ bytes: bytes.subarray(at, at + REPORT_BYTES), isLast: at + REPORT_BYTES >= bytes.length });
+  }
 }
 
 /** The response that this message begins. Throws LinkError if it begins none: the holder may still have executed the request. */
