@@ -5,15 +5,18 @@ import { utf8 } from "../../src/kernel/bytes.ts";
 import { makeActorId, parseNodeId } from "../../src/kernel/ids.ts";
 import { memorySizes } from "../../src/kernel/memory-sizes.ts";
 import type { ClientWrite } from "../../src/replica/api.ts";
+import { purgeShredded } from "../../src/replica/gc/crypto-shredding.ts";
 import { Peers } from "../../src/replica/peers/peers.ts";
 import { LAYOUT } from "../../src/replica/replica.ts";
+import { partsBucket } from "../../src/replica/rows/document-parts.ts";
 import { SnapshotInstaller } from "../../src/replica/snapshot/install.ts";
+import type { ReplicaSet } from "../../src/replica/types/replica-set.ts";
 import { Pipeline } from "../../src/replica/write/pipeline.ts";
 import type { Env } from "../../src/runtime/env/env.ts";
 import { MemoryAccount, type MemoryPart } from "../../src/runtime/env/memory-account.ts";
 import { sha256 } from "../../src/runtime/env/real/env.ts";
 import { damageRow, openMemoryStore, type StoreImage } from "../../src/storage/memory/store.ts";
-import type { Store } from "../../src/storage/store.ts";
+import { commitOf, type Store } from "../../src/storage/store.ts";
 import { configOf, del, MIB, put, ReplicaCluster, write } from "./cluster.ts";
 import { registersAt, repaired, restartWith, run } from "./damaging.ts";
 import { withPipeline } from "./with-pipeline.ts";
@@ -313,6 +316,17 @@ describe("the write pipeline", () => {
       const commits = vi.spyOn(store, "commit");
       for (const request of [put("k", VALUE), del("k")]) await pipeline.write([request]);
       expect(commits.mock.calls.map(([{ freedBytes = 0 }]) => Math.round(freedBytes / VALUE.length))).toEqual([0, 1]);
+    }));
+
+  it("tells the store how much the documents of a shredded bucket free", () =>
+    withPipeline(async (pipeline, _, { store }) => {
+      const part = { bucket: partsBucket, key: "test/k/1", slot: 0, body: utf8(VALUE), conflict: false };
+      await pipeline.housekeep(commitOf({ rows: [part] }));
+      const commits = vi.spyOn(store, "commit");
+      const env = { account: new MemoryAccount({ accountBytes: ACCOUNT_BYTES, reserveBytes: 0 }) };
+      const owners = { destroyed: ["test"], notServing: "starting" } as unknown as ReplicaSet;
+      await purgeShredded({ store, env, pipeline, owners, peers: { nearestFirst: () => [] } });
+      expect(commits.mock.calls.map(([{ freedBytes }]) => freedBytes)).toEqual([VALUE.length]);
     }));
 
   it("applies the entries that waited for a gap in several transactions", () =>

@@ -1,6 +1,6 @@
 import type { Dot, DotKey, Part, VersionVector } from "../../../crdt/index.ts";
 import { dotKey, foldChain } from "../../../crdt/index.ts";
-import { InputError } from "../../kernel/assert.ts";
+import { InputError, present } from "../../kernel/assert.ts";
 import { PeriodicTask } from "../../runtime/async/periodic-task.ts";
 import { nextTurn, sleep } from "../../runtime/async/sleep.ts";
 import type { Clock, Log, Timers } from "../../runtime/env/env.ts";
@@ -114,7 +114,8 @@ export class DocumentCompaction {
     for (const chain of plan.merge) put.push(await this.#fold(chain, "merge"));
     for (const chain of plan.compact) put.push(await this.#fold(chain, "compact"));
     const deleted = await this.#knownAsDeleted(key, plan.drop, sessionVector);
-    const drop = [...deleted, ...[...plan.merge, ...plan.compact].flatMap(dotsBelowTop)];
+    const dots = [...deleted, ...[...plan.merge, ...plan.compact].flatMap(dotsBelowTop)];
+    const drop = dots.map((dot) => present(parts.get(dotKey(dot)), "a plan drops only stored parts"));
     if (drop.length === 0 || !(await this.#replace(key, put, drop))) return;
     this.folded += drop.length;
     log.debug("documents.folded", { bucket: key.bucket, parts: parts.size, left: parts.size - drop.length });
@@ -122,7 +123,7 @@ export class DocumentCompaction {
 
   /** Replaces parts by the merged ones. No live edit builds on the dropped parts any more, so it does no harm if this
    *  ends early. */
-  async #replace(key: RowKey, put: readonly Part[], drop: readonly Dot[]): Promise<boolean> {
+  async #replace(key: RowKey, put: readonly Part[], drop: readonly Part[]): Promise<boolean> {
     const { documents } = this.#options.replica;
     for (let i = 0; i < drop.length; i += DROPPED_AT_ONCE) {
       if (!(await documents.replace(key, i === 0 ? put : [], drop.slice(i, i + DROPPED_AT_ONCE)))) return false;

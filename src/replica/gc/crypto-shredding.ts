@@ -1,4 +1,5 @@
 import type { Env } from "../../runtime/env/env.ts";
+import { sumOfBodies } from "../../storage/byte-limit.ts";
 import type { Store } from "../../storage/store.ts";
 import { commitOf } from "../../storage/store.ts";
 import type { Peers } from "../peers/peers.ts";
@@ -29,7 +30,7 @@ export async function purgeShredded(options: ErasingOptions): Promise<void> {
     for (const scope of auxiliary)
       for await (const rows of pagesOf(options, scope)) {
         const deletions = rows.map((row) => ({ ...row, body: null, conflict: false }));
-        if (!(await pipeline.housekeep(commitOf({ rows: deletions })))) return;
+        if (!(await pipeline.housekeep(commitOf({ rows: deletions, freedBytes: sumOfBodies(rows) })))) return;
       }
     if (owners.notServing !== null || peers.nearestFirst().some(({ isUp, node }) => isUp && node < owners.self))
       continue;

@@ -100,11 +100,12 @@ export class DocumentStore {
   }
 
   /** Replaces parts by equivalent ones. Nothing changes for readers. Returns false if the disk was full. */
-  replace(key: RowKey, put: readonly Part[], drop: readonly Dot[]): Promise<boolean> {
+  replace(key: RowKey, put: readonly Part[], drop: readonly Part[]): Promise<boolean> {
     const { pipeline } = this.#options;
     const place = pipeline.place(key);
-    const rows = [...drop.map((dot) => noPartRow(place, dot)), ...put.map((part) => partRow(place, part))];
-    return pipeline.housekeep(commitOf({ rows }));
+    const rows = [...drop.map(({ dot }) => noPartRow(place, dot)), ...put.map((part) => partRow(place, part))];
+    const freedBytes = drop.reduce((sum, { update }) => sum + update.length, 0);
+    return pipeline.housekeep(commitOf({ rows, freedBytes }));
   }
 
   /** Lists documents that have parts here, in the order of their keys.

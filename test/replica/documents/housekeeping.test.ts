@@ -1,10 +1,11 @@
-import { describe, expect, it } from "vitest";
+import { describe, expect, it, vi } from "vitest";
 import * as Y from "yjs";
 import { DocumentCompaction } from "../../../src/replica/documents/compaction.ts";
 import { Documents } from "../../../src/replica/documents/documents.ts";
 import { engineOf } from "../../../src/replica/documents/engines.ts";
 // Loaded before virtual time begins: nodes load it when they first need it.
 import "../../../src/replica/documents/yjs.ts";
+import { Pipeline } from "../../../src/replica/write/pipeline.ts";
 import { del, MIB, ReplicaCluster } from "../cluster.ts";
 
 const KEY = { bucket: "test", key: "log" };
@@ -32,8 +33,11 @@ describe("parts of documents", () => {
         replication: { historyMs: DAY_MS },
         engines: { engineOf },
       });
+      using commits = vi.spyOn(Pipeline.prototype, "housekeep");
       await house.fold(KEY);
       expect((await replica.documents.all(KEY)).size).toBeLessThan(edits / 2);
+      const freedBytes = commits.mock.calls.reduce((sum, [commit]) => sum + (commit.freedBytes ?? 0), 0);
+      expect(freedBytes, "what the store is told").toBeGreaterThan(edits);
       await cluster.converged();
       expect((await cluster.at("us").documents.read(KEY)).parts.length).toBeGreaterThan(0);
       documents.stop();

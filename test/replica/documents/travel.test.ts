@@ -63,11 +63,7 @@ describe("a document", () => {
       expect(await textAt(cluster.at("us"))).toBe("cba");
 
       const folded = foldChain(parts, Y.mergeUpdates(parts.map(({ update }) => update)));
-      await cluster.at("eu").documents.replace(
-        KEY,
-        [folded],
-        parts.slice(0, -1).map(({ dot }) => dot),
-      );
+      await cluster.at("eu").documents.replace(KEY, [folded], parts.slice(0, -1));
       await damage(parts[1]);
       expect(await textAt(cluster.at("us")), "its peer has it in a larger one").toBe("cba");
       const us = cluster.at("us");
@@ -88,7 +84,7 @@ describe("a document", () => {
       const us = cluster.at("us");
       const [part] = (await us.documents.all(KEY)).values();
       cluster.kernel.cut("eu", "us");
-      await us.documents.replace(KEY, [], part ? [part.dot] : []);
+      await us.documents.replace(KEY, [], part ? [part] : []);
       await expect(us.documents.read(KEY)).rejects.toMatchObject({ slug: "damaged" });
       expect(us.status().partitions.filter(({ damagedLeaves }) => damagedLeaves > 0)).toEqual([]);
       cluster.kernel.heal();
