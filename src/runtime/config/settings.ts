@@ -88,7 +88,7 @@ export const SETTINGS = {
   "client.threads": optional(
     integer(0, 1),
     "threads for the sockets and TLS of the HTTP API, beside the main thread: 0 or 1",
-    "1 with more than 2 cores, else 0",
+    "1 with more than 2 cores and at least 2 GiB, else 0",
   ),
   // A listener that needs no token accepts only the node's own names, so that no web page can reach it by a name of the page's
   // domain.

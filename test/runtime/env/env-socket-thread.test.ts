@@ -372,5 +372,9 @@ test.each([
   [64, { "cpu/cpu.cfs_quota_us": "-1\n", "cpu/cpu.cfs_period_us": "100000\n" }, 1],
   [64, { "cpu/cpu.cfs_quota_us": "50000\n", "cpu/cpu.cfs_period_us": "100000\n" }, 0],
 ])("%i cores and the control group %j give %i threads by default", (cores, files, threads) => {
-  expect(defaultThreads(cores, filesOf(files))).toBe(threads);
+  expect(defaultThreads(2 ** 31, cores, filesOf(files))).toBe(threads);
+});
+
+test("a node with less than 2 GiB has no thread by default", () => {
+  expect(defaultThreads(2 ** 31 - 1, 64, filesOf({}))).toBe(0);
 });
