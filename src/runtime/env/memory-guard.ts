@@ -13,11 +13,13 @@ const MIB = 2 ** 20;
 const MEASURE_BYTES = MIB;
 /** Above this part of the memory limit, garbage is collected. */
 const COLLECT_SHARE = 0.62;
-/** The process must have grown by this part of the limit since the last collection. Lower: more pauses. */
-const GROWTH_SHARE = 1 / 32;
-/** Or its buffers must have grown by this part. The allocator keeps the space of freed buffers, so new ones don't enlarge
+/** Between two collections the process may grow up to this part of the limit. A collection takes about 100 ms, however little it frees. */
+const GOAL_SHARE = 0.76;
+/** But by at least and at most these parts. */
+const GROWTH_SHARE = { min: 1 / 32, max: 1 / 8 };
+/** Its buffers may grow by this part more. The allocator keeps the space of freed buffers, so new ones don't enlarge
  *  the process until they have filled that space. If only the process's growth counted, it would rise with each collection. */
-const BUFFER_GROWTH_SHARE = 1 / 16;
+const BUFFER_EXTRA_SHARE = 1 / 32;
 /** A full collection follows if a scavenge leaves more than this part of the growth. */
 const LEFT_SHARE = 3 / 4;
 /** Above this part, the excess is overhead. The rest is for the program's files, and for the SQL process. */
@@ -48,6 +50,8 @@ export class MemoryGuard {
   readonly #overhead: MemoryClaim;
   #grantedBytes = 0;
   #releasedBytes = 0;
+  /** True if work has caused a measurement since the overhead was last charged. */
+  #isBusy = false;
   /** The least that the process has used since the last collection. */
   #leastBytes = 0;
   #leastBufferBytes = 0;
@@ -68,6 +72,7 @@ export class MemoryGuard {
     else this.#grantedBytes += bytes;
     if (this.#grantedBytes < MEASURE_BYTES) return;
     this.#grantedBytes = 0;
+    this.#isBusy = true;
     if (!this.#hasGrown(1)) return;
     this.#process.scavenge();
     if (this.#hasGrown(LEFT_SHARE)) this.#collect();
@@ -80,9 +85,10 @@ export class MemoryGuard {
     const bufferBytes = this.#process.bufferBytes();
     this.#leastBufferBytes = Math.min(this.#leastBufferBytes, bufferBytes);
     if (usedBytes <= COLLECT_SHARE * limitBytes) return false;
+    const share = Math.min(GROWTH_SHARE.max, Math.max(GROWTH_SHARE.min, GOAL_SHARE - this.#leastBytes / limitBytes));
     return (
-      usedBytes > this.#leastBytes + part * GROWTH_SHARE * limitBytes ||
-      bufferBytes > this.#leastBufferBytes + part * BUFFER_GROWTH_SHARE * limitBytes
+      usedBytes > this.#leastBytes + part * share * limitBytes ||
+      bufferBytes > this.#leastBufferBytes + part * (share + BUFFER_EXTRA_SHARE) * limitBytes
     );
   }
 
@@ -104,14 +110,16 @@ export class MemoryGuard {
     this.#timer = null;
     const { limitBytes } = this.#process;
     const { bytesMax } = this.#account;
-    const usedBytes = this.#measure();
-    const above = (share: number): number => Math.max(0, Math.ceil(usedBytes - share * limitBytes));
+    this.#measure();
+    const above = (share: number): number => Math.max(0, Math.ceil(this.#leastBytes - share * limitBytes));
     const excess = above(EXCESS_SHARE);
     const overhead = Math.min(excess, Math.floor(OVERHEAD_SHARE * bytesMax)) + 2 * above(CRITICAL_SHARE);
     this.#overhead.resize(Math.min(overhead, bytesMax));
+    const wasBusy = this.#isBusy;
+    this.#isBusy = false;
     if (excess === 0) return;
     // Work that has ended since may have left garbage, and no further work may come to start a collection.
-    if (this.#releasedBytes > GROWTH_SHARE * limitBytes) this.#collect();
+    if (!wasBusy && (this.#releasedBytes > GROWTH_SHARE.min * limitBytes || this.#hasGrown(1))) this.#collect();
     this.#timer ??= this.#timers.after(SETTLE_MS, () => this.#chargeOverhead());
   }
 }

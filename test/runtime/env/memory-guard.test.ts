@@ -50,11 +50,31 @@ test("a process that stays too large accepts less work, none if it nears its lim
   const { account, size, serve, advance } = guarded(200);
   serve(1);
   advance(1_000);
-  expect(account.freeBytes("requests") / MIB).toBeCloseTo(33.3, 1);
+  expect(account.freeBytes("requests") / MIB).toBeCloseTo(36.3, 1);
   size.liveMib = 225;
   advance(1_000);
   expect(account.freeBytes("requests")).toBe(0);
   size.liveMib = 100;
   advance(1_000);
   expect(account.freeBytes("requests")).toBe(52 * MIB);
+});
+
+test("a process that stays too large collects when its work has ended, and not after each claim", () => {
+  const { account, size, advance } = guarded(190);
+  for (let i = 0; i < 50; i++) {
+    const claim = account.claim("requests");
+    claim.resize(16 * MIB);
+    claim.release();
+    advance(100);
+  }
+  expect(size.collections).toBe(1);
+  advance(1_000);
+  expect(size.collections).toBe(2);
+});
+
+test("a process with room below its goal collects less often", () => {
+  const { size, serve } = guarded(160);
+  serve(100);
+  expect(size.peakMib).toBeLessThan(200);
+  expect(size.collections).toBeLessThan(12);
 });
