@@ -56,12 +56,28 @@ test("stalled uploads leave half of the account, and further ones are refused an
   await vi.waitFor(() => expect(counted()).toBe(fitting * LARGE), PATIENCE);
 
   const refused = begin(1_000_000);
-  expect((await refused.toArray()).join("")).toMatch(/^HTTP\/1.1 503 .*retry-after: 1.*"type":"overloaded"/s);
+  expect((await refused.toArray()).join("")).toMatch(/^HTTP\/1.1 503 .*retry-after: 1.*Connection: close.*"type":"overloaded"/s);
 
   const small = begin(2);
   await vi.waitFor(() => expect(counted()).toBe(fitting * LARGE + 1), PATIENCE);
   small.write("ab");
   expect(String(await once(small, "data"))).toMatch(/^HTTP\/1.1 200 /);
+});
+
+test("a handler's refusal of a large body that is still arriving tells the client not to reuse the connection", async () => {
+  const { network } = makeRealEnv({ log: silentLog });
+  const limits = { requestTimeoutMs: 60_000, headerBytes: 4_096, connections: 10 };
+  const refuse = () => new Response(null, { status: 503 });
+  const listener = await network.serveHttp({ host: "127.0.0.1", port: 0 }, refuse, limits);
+  onTestFinished(() => listener.close());
+  const refusalOf = async (bodyBytes: number) => {
+    const socket = connect(listener.local).on("error", () => {});
+    onTestFinished(() => void socket.destroy());
+    socket.write(`PUT / HTTP/1.1\r\nHost: a\r\nContent-Length: ${bodyBytes}\r\n\r\n`);
+    return String(await once(socket, "data"));
+  };
+  expect(await refusalOf(1_000_000)).toContain("Connection: close");
+  expect(await refusalOf(100)).toContain("Connection: keep-alive");
 });
 
 test("uploads over HTTP/2 count too, and a refusal leaves their connection open", async () => {

@@ -14,6 +14,11 @@ const GRANTED_SHARE = 1 / 6;
 /** Beyond that, those with large bodies leave this share free. Otherwise none of them might have room to finish. */
 const SPARED_SHARE = 1 / 2;
 
+/** False also if the body's size is unknown. */
+export function hasSmallBody({ headers }: IncomingMessage): boolean {
+  return Number(headers["content-length"]) <= LARGE_BODY_BYTES;
+}
+
 export class ArrivingRequests {
   readonly #account: MemoryAccount;
   #bytes = 0;
@@ -27,7 +32,7 @@ export class ArrivingRequests {
     if (incoming.destroyed) return true; // it may have closed already
     const { bytesMax } = this.#account;
     const claim = this.#account.claim("requests");
-    const isSmall = Number(incoming.headers["content-length"]) <= LARGE_BODY_BYTES;
+    const isSmall = hasSmallBody(incoming);
     const isGranted = this.#bytes < GRANTED_SHARE * bytesMax;
     if (!isGranted && !claim.tryResize(isSmall ? REQUEST_BYTES : Math.floor(SPARED_SHARE * bytesMax))) return false;
     claim.resize(isSmall ? REQUEST_BYTES : LARGE_REQUEST_BYTES);

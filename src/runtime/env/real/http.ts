@@ -29,7 +29,7 @@ import {
 } from "../env.ts";
 import type { MemoryAccount } from "../memory-account.ts";
 import { isPaced } from "../responses.ts";
-import { ArrivingRequests } from "./arriving-requests.ts";
+import { ArrivingRequests, hasSmallBody } from "./arriving-requests.ts";
 import { noteShortLived } from "./buffer-gc.ts";
 import { type ConnectionState, FastPathConnection, type FastPathParts } from "./http-fast-path.ts";
 import { closing, type Http2Parts, isHttp2, isTooLarge, makeHttp2, PROTOCOLS, socketOf } from "./http2.ts";
@@ -129,6 +129,7 @@ export async function serveRealHttp(
       if (incoming.complete) takeBody(incoming);
       else {
         watchBody(incoming, limits.requestTimeoutMs);
+        if (!hasSmallBody(incoming)) announceCloseIfRefused(incoming, outgoing);
         if (!admit(incoming, outgoing)) return;
       }
       handleRequest(incoming, outgoing);
@@ -298,8 +299,8 @@ function takeConnections(
   server.removeAllListeners(event).on(event, (socket: Socket) => {
     // The client has reset the connection while it waited to be accepted. Its request can still be read, but nobody would get the response.
     if (!socket.remoteAddress) return void socket.destroy();
-    if (isHttp2(socket)) return takeHttp2(socket);
     if (!hasRoomForConnection(account, connections.count)) return refuseConnection(socket);
+    if (isHttp2(socket)) return takeHttp2(socket);
     if (parts && FastPathConnection.take(socket, parts)) return;
     connections.add(socket);
     handOver(socket);
@@ -384,6 +385,18 @@ function watchBody(incoming: IncomingMessage, timeoutMs: number): void {
   watch.unref();
   incoming.once("end", () => clearInterval(watch));
   incoming.once("close", () => clearInterval(watch));
+}
+
+/** The connection of a refused body is closed unless that body ends soon. The client may have passed all of it to the system already, and
+ *  would then lose its next request on that connection. So the refusal says `Connection: close`. */
+function announceCloseIfRefused(incoming: IncomingMessage, outgoing: ServerResponse): void {
+  const writeHead = outgoing.writeHead.bind(outgoing) as (status: number, ...rest: unknown[]) => ServerResponse;
+  outgoing.writeHead = (status: number, ...rest: unknown[]) => {
+    if (status < 400 || incoming.complete || !outgoing.shouldKeepAlive) return writeHead(status, ...rest);
+    outgoing.shouldKeepAlive = false;
+    // With `_last`, Node would close at once. The reset could destroy the refusal before the client has read it.
+    return Object.assign(writeHead(status, ...rest), { _last: false });
+  };
 }
 
 /** Reports each piece of a body as it arrives, because the pieces of a refused body are garbage too. */
@@ -525,8 +538,9 @@ function refuseBody(incoming: IncomingMessage, outgoing: ServerResponse): void {
   setTimeout(() => incoming.complete || stopReading(incoming.socket), REFUSAL_LINGER_MS).unref();
 }
 
-/** Responds without reading a request. What the client sends is treated like a refused body. */
+/** Responds without reading a request. What the client sends is treated like a refused body. A response in HTTP/2 would need a session. */
 function refuseConnection(socket: Socket): void {
+  if (isHttp2(socket)) return void socket.destroy();
   socket.on("error", () => {}).end(closingResponse(NO_ROOM));
   socket.resume();
   setTimeout(stopReading, REFUSAL_LINGER_MS, socket).unref();
