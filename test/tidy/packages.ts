@@ -17,7 +17,11 @@ export const PACKAGES: Readonly<Record<string, Package>> = {
   },
   "@hono/node-server": {
     why: "Node's HTTP server as Request → Response",
-    where: ["src/runtime/env/real/http.ts", "src/runtime/env/real/unsent-responses.ts"],
+    where: [
+      "src/runtime/env/real/http.ts",
+      "src/runtime/env/real/http-refusals.ts",
+      "src/runtime/env/real/unsent-responses.ts",
+    ],
   },
   "@hono/zod-openapi": {
     why: "One schema per route is check, type and OpenAPI",

@@ -56,7 +56,9 @@ test("stalled uploads leave half of the account, and further ones are refused an
   await vi.waitFor(() => expect(counted()).toBe(fitting * LARGE), PATIENCE);
 
   const refused = begin(1_000_000);
-  expect((await refused.toArray()).join("")).toMatch(/^HTTP\/1.1 503 .*retry-after: 1.*Connection: close.*"type":"overloaded"/s);
+  expect((await refused.toArray()).join("")).toMatch(
+    /^HTTP\/1.1 503 .*retry-after: 1.*Connection: close.*"type":"overloaded"/s,
+  );
 
   const small = begin(2);
   await vi.waitFor(() => expect(counted()).toBe(fitting * LARGE + 1), PATIENCE);
