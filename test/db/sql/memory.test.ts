@@ -8,6 +8,7 @@ import { MemoryAccount, type MemoryPart } from "../../../src/runtime/env/memory-
 import { STREAM_BYTES } from "../../../src/security/auth/stream-budget.ts";
 import { makeNode, type Node } from "../../api/http/harness.ts";
 import { makeTestEnv } from "../../api/http/test-env.ts";
+import { traffic } from "../../api/http/traffic/exchanges.ts";
 import { withTables } from "../../cluster/placement/tables-kit.ts";
 import { sendJson } from "../../sim/homes.ts";
 import { removeExtraRoom } from "../no-extra-room.ts";
@@ -48,6 +49,10 @@ it.each(["/v1/query", "/v1/query?live"])(
   "a stalled client of %s keeps its result until others need the room",
   async (path) => {
     removeExtraRoom();
+    // The recorder of a full run reads a response to its end, so no client could stall.
+    const { exchanges } = traffic;
+    traffic.exchanges = null;
+    onTestFinished(() => void Object.assign(traffic, { exchanges }));
     const values = ["x".repeat(MIB / 2 + 1)];
     const queries = {
       run: async () => ({ columns: [], rows: [values] }),
