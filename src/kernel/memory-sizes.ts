@@ -21,9 +21,9 @@
 //   -------
 //   256 MiB
 //
-// Not in the sum are the caches of tokens, rules and scripts, the indexes of memberships, the Lua engine and the thread that
-// writes files, because few nodes fill them. SQL statements run in another process, which needs 54 MB besides its budget. Each shard has its own
-// caches of sets and documents.
+// Not in the sum are the caches of tokens, rules and scripts, the indexes of memberships, the Lua engine and the thread
+// that writes files, because few nodes use them. SQL statements run in another process, which needs 54 MB besides its
+// budget. Each shard has its own caches of sets and documents.
 //
 // These keep their size on every machine, because they bound one message, page or connection, and other programs rely
 // on some of them: frames and unanswered requests of a link, batches of imports and of SQL tables, what one client may
