@@ -51,6 +51,10 @@ test("a process that stays too large accepts less work, none if it nears its lim
   serve(1);
   advance(1_000);
   expect(account.freeBytes("requests") / MIB).toBeCloseTo(36.3, 1);
+  // The excess takes at most half of the account. The 10.2 MiB above the critical size count twice more.
+  size.liveMib = 215;
+  advance(1_000);
+  expect(account.freeBytes("requests") / MIB).toBeCloseTo(26 - 2 * 10.2, 1);
   size.liveMib = 225;
   advance(1_000);
   expect(account.freeBytes("requests")).toBe(0);
