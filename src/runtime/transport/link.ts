@@ -184,14 +184,14 @@ export class Link {
   /** Sends the queued frames at once. For callers that batch frames themselves and are sensitive to latency. */
   flush(): void {
     const [frames, bytes] = [this.#corked, this.#corkedBytes];
-    this.#uncork();
+    this.#clearCorked();
     if (this.#closed || frames.length === 0) return;
     this.sentBytes += bytes;
     if (frames.length > 1 && bytes <= SMALL_QUEUE_BYTES) this.#stream.write(concatBytes(frames));
     else for (const frame of frames) this.#stream.write(frame);
   }
 
-  #uncork(): void {
+  #clearCorked(): void {
     this.#corked = [];
     this.#corkedBytes = 0;
   }
@@ -380,7 +380,7 @@ export class Link {
   #dropUnread(): void {
     const reason = "the peer asks, and doesn't read the answers";
     this.#env.log.warn("peer.dropped", { reason, bytes: this.queuedBytes });
-    this.#uncork();
+    this.#clearCorked();
     this.close(reason);
   }
 

@@ -40,7 +40,7 @@ import { closing, type Http2Parts, isHttp2, isTooLarge, makeHttp2, PROTOCOLS, so
 import { detectTls } from "./https.ts";
 import { type Binding, listen } from "./listening.ts";
 import { DOT_SEGMENT } from "./llhttp.ts";
-import { localAddress, unmapped } from "./node-types.ts";
+import { localAddress, unmapped, wasReset } from "./node-types.ts";
 import { SocketThread } from "./socket-thread/socket-thread.ts";
 import type { Certificates } from "./tls.ts";
 import { TrafficMeter } from "./traffic.ts";
@@ -297,8 +297,7 @@ function takeConnections(
     handOver,
   };
   server.removeAllListeners(event).on(event, (socket: Socket) => {
-    // The client has reset the connection while it waited to be accepted. Its request can still be read, but nobody would get the response.
-    if (!socket.remoteAddress) return void socket.destroy();
+    if (wasReset(socket)) return void socket.destroy();
     if (!hasRoomForConnection(account, connections.count)) return refuseConnection(socket);
     if (isHttp2(socket)) return takeHttp2(socket);
     if (parts && FastPathConnection.take(socket, parts)) return;

@@ -36,14 +36,11 @@ export async function listen(server: Server, { local, sockets = 1 }: Binding): P
   if (sockets === 1 || !spreadsConnections()) return bind(server, local);
   const shared = await unused(local);
   const others = Array.from({ length: sockets - 1 }, () => createServer());
-  const closeOthers = (): void => {
-    for (const other of others) other.close();
-  };
   await bind(server, shared, true);
   const handle = handleOf(server);
   const close = handle.close.bind(handle);
   handle.close = () => {
-    closeOthers();
+    for (const other of others) other.close();
     close();
   };
   try {

@@ -33,6 +33,12 @@ export function remoteAddress(socket: Socket): Address {
   return { host: unmapped(socket.remoteAddress ?? ""), port: socket.remotePort ?? 0 };
 }
 
+/** True if the client has reset the connection while it waited to be accepted. Its request can still be read, but nobody would get the
+ *  response. */
+export function wasReset(accepted: Socket): boolean {
+  return !accepted.remoteAddress;
+}
+
 /** Removes the prefix `::ffff:` that a dual-stack socket adds to the address of an IPv4 peer (`::ffff:192.0.2.1`). */
 export function unmapped(host: string): string {
   return host.startsWith("::ffff:") && host.includes(".") ? host.slice(7) : host;

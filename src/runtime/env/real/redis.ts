@@ -3,6 +3,7 @@ import { createServer as createSecureServer, type SecureContextOptions } from "n
 import type { Listener, Log, Stream } from "../env.ts";
 import { detectTls } from "./https.ts";
 import type { Binding } from "./listening.ts";
+import { wasReset } from "./node-types.ts";
 import { HANDSHAKE_MS, listenWith, RealStream, type TakeSocket, TCP } from "./streams.ts";
 import type { Certificates } from "./tls.ts";
 
@@ -19,8 +20,7 @@ export function listenRedis(
 ): Promise<Listener> {
   const serverFor = (take: TakeSocket): Server =>
     certificates ? makeSecureServer(certificates, take) : createServer(HALF_OPEN, take);
-  // A connection without an address was reset while it waited to be accepted, so nobody would get its replies.
-  const take: TakeSocket = (socket) => (socket.remoteAddress ? onStream(new RealStream(socket)) : socket.destroy());
+  const take: TakeSocket = (socket) => (wasReset(socket) ? socket.destroy() : onStream(new RealStream(socket)));
   return listenWith(serverFor, take, binding, log);
 }
 
