@@ -56,6 +56,8 @@ export interface SourceChanges {
   /** New holds that are in the bucket, or that took from a counter there. */
   readonly holds: readonly HoldAt[];
   readonly told: readonly VersionVector[];
+  /** Where these changes end. */
+  readonly upTo: readonly VersionVector[];
   readonly isEnd: boolean;
 }
 
@@ -159,21 +161,24 @@ export class MigrationSource {
   }
 
   /** The records of a bucket that entries above `since` changed. Null if the log no longer has all these entries.
-   *  @param except an actor whose entries are known */
+   *  @param except an actor whose entries are known
+   *  @param upTo later entries are left out; by default, those that arrive after this call */
   async changes(
     bucket: string,
     since: readonly VersionVector[],
     except: ActorId | null,
+    upTo?: readonly VersionVector[],
   ): Promise<SourceChanges | null> {
     const told = since.map((vector) => vector.copy());
     const now = this.#options.partitions.map(({ state }) => state.vector.copy());
-    const changes = { records: [] as MigratedRecord[], holds: [] as HoldAt[], told };
+    const changes = { records: [] as MigratedRecord[], holds: [] as HoldAt[], told, upTo: upTo ?? now };
     let entries = 0;
     let bytes = 0;
     const gaps = told.flatMap((mine, partition) =>
-      (now[partition]?.missingFrom(mine) ?? []).flatMap(({ actor, to }) =>
-        actor === except ? [] : [{ partition, mine, actor, to }],
-      ),
+      (now[partition]?.missingFrom(mine) ?? []).flatMap(({ actor, to: newest }) => {
+        const to = Math.min(newest, upTo?.[partition]?.seq(actor) ?? newest);
+        return actor === except || to <= mine.seq(actor) ? [] : [{ partition, mine, actor, to }];
+      }),
     );
     const read = (
       { partition, mine, actor }: (typeof gaps)[number],

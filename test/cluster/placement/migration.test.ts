@@ -136,6 +136,32 @@ it("leaves deleted records out of the progress", () =>
     expect(await shownMove(c, "eu2")).toMatchObject({ progress: { done: 1, total: 1 } });
   }));
 
+it("copies all records while clients write faster than it can read the log", () =>
+  withHome(8, async (c) => {
+    const large = "x".repeat(600_000);
+    for (let i = 0; i < 8; i++) await put(c, "eu1", `old-${i}`, large, "?w=all");
+    const slowly =
+      (read) =>
+      (...args) =>
+        c.kernel.sleep(3_000).then(() => read(...args));
+    for (const node of c.names) {
+      const { source } = c.replica(node).bucketTransfer;
+      Object.assign(source, { page: slowly(source.page.bind(source)), changes: slowly(source.changes.bind(source)) });
+    }
+    await beginMove(c, "eu1", "eu");
+    const copied = async (): Promise<number> => (await shownMove(c, "eu1")).progress?.done ?? 0;
+    for (let second = 0; second < 90 && (await copied()) < 8; second++) {
+      await put(c, "eu1", "written", large);
+      await c.kernel.sleep(1_000);
+    }
+    expect(await copied()).toBeGreaterThanOrEqual(8);
+    await put(c, "eu1", "written", "last");
+    for (const node of c.names)
+      for (const method of ["page", "changes"]) Reflect.deleteProperty(c.replica(node).bucketTransfer.source, method);
+    await movesEnded(c);
+    expect([await get(c, "us1", "old-7"), await get(c, "us1", "written")]).toEqual([large, "last"]);
+  }));
+
 it("hides the unfinished copy, copies nothing while paused, and removes the copy when cancelled", () =>
   withHome(4, async (c) => {
     setApart(c, "us1");

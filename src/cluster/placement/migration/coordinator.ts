@@ -14,7 +14,8 @@ import type { MigrationResponse, Vectors } from "./rpc-messages.ts";
 
 /** The bucket is closed only after a round that took at most this long, because the final round will take about as long. */
 export const ROUND_MS_MAX = 1_500;
-/** During the first pass, changes are migrated this often, before they are trimmed from the old home's log. */
+/** During the first pass, changes are migrated this often, before they are trimmed from the old home's log. If that takes
+ *  longer, the pass then gets the same time, so that it ends under any load. */
 const FOLLOW_MS = 5_000;
 const RETRY_MS = 500;
 /** A waiting move checks this often whether writes were lost. The check is slow while a member is unreachable. */
@@ -26,14 +27,14 @@ const OPEN_MS = 10_000;
 export class Coordinator {
   readonly #attempt: Attempt;
   #transfer: RecordTransfer | null = null;
-  #followedMs: number;
+  #followAfterMs: number;
   #closeAfterMs = 0;
   #lossCheckAfterMs = 0;
   #hasClearedEarly = false;
 
   constructor(attempt: Attempt) {
     this.#attempt = attempt;
-    this.#followedMs = attempt.nowMs;
+    this.#followAfterMs = attempt.nowMs + FOLLOW_MS;
   }
 
   /** Resolves with the reason why the attempt is over. */
@@ -100,9 +101,10 @@ export class Coordinator {
     this.#transfer ??= await RecordTransfer.begin(attempt);
     const transfer = this.#transfer;
     transfer.mustHaveMovers();
-    if (transfer.isPassDone || attempt.nowMs - this.#followedMs >= FOLLOW_MS) {
+    if (transfer.isPassDone || attempt.nowMs >= this.#followAfterMs) {
+      const startedMs = attempt.nowMs;
       await transfer.follow();
-      this.#followedMs = attempt.nowMs;
+      this.#followAfterMs = attempt.nowMs + Math.max(FOLLOW_MS, attempt.nowMs - startedMs);
     }
     if (!transfer.isPassDone) return transfer.step();
     await transfer.mustKeepHolds(true);

@@ -41,8 +41,9 @@ interface Range {
   after: string | null;
 }
 
-interface Changes extends Omit<NonNullable<MigrationResponse<"changes">>, "told"> {
+interface Changes extends Omit<NonNullable<MigrationResponse<"changes">>, "told" | "upTo"> {
   readonly told: Vectors;
+  readonly upTo: Vectors | undefined;
 }
 
 /** The rows of deleted records and the marks of devices move too, but the total of a move doesn't include them. */
@@ -121,10 +122,12 @@ export class RecordTransfer {
   }
 
   /** Migrates what has changed in the old home, and rewrites what earlier movers have changed in the new one. Each
-   *  shard continues until it has reached what its holder had at some moment during this call. */
+   *  shard continues until it has reached what its holder had at the first request, however much is written meanwhile. */
   async follow(): Promise<void> {
+    const goals = new Map<SourceShard, Vectors | undefined>();
     for (let open = [...this.#sources, ...this.movers]; open.length > 0;) {
-      const responses = await allOf(open.map((at) => this.#changesOf(at)));
+      const responses = await allOf(open.map((at) => this.#changesOf(at, goals.get(at))));
+      for (const [i, at] of open.entries()) goals.set(at, responses[i]?.upTo);
       const recordsOf = (areNew: boolean): Packed[] =>
         open.flatMap((at, i) => ("node" in at === areNew ? (responses[i]?.records ?? []) : []));
       const reached = new Map(open.map((at, i) => [at, present(responses[i], "each shard has answered").told]));
@@ -147,13 +150,15 @@ export class RecordTransfer {
     return { bucket: this.#bucket, shard: shard.number, atLeast: this.#attempt.context.codec.encode(shard, atLeast) };
   }
 
-  async #changesOf(at: SourceShard | Mover): Promise<Changes> {
-    const request = this.#reading(at.shard, at.told);
+  async #changesOf(at: SourceShard | Mover, goal: Vectors | undefined): Promise<Changes> {
+    const { calls, codec } = this.#attempt.context;
+    const request = { ...this.#reading(at.shard, at.told), ...(goal && { upTo: codec.encode(at.shard, goal) }) };
     const response = await ("node" in at
-      ? this.#attempt.context.calls.call(at.node, "changes", { ...request, except: at.actor })
+      ? calls.call(at.node, "changes", { ...request, except: at.actor })
       : this.#attempt.callAnyHolder(at.shard, "changes", { ...request, except: null }));
     if (!response) throw new AttemptOver(`the log of ${at.shard.name} no longer has all changes`);
-    return { ...response, told: await this.#attempt.context.codec.decode(at.shard.number, response.told) };
+    const told = await codec.decode(at.shard.number, response.told);
+    return { ...response, told, upTo: response.upTo && (await codec.decode(at.shard.number, response.upTo)) };
   }
 
   /** The vectors of each mover. Throws AttemptOver if a mover has restarted, because its disk may have lost writes. */

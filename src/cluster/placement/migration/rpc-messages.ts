@@ -52,10 +52,10 @@ export const CALLS = {
   page: call({ ...reading, among: text.nullable(), after }, z.object({ records, next: after })),
   read: call({ ...reading, keys: z.array(key) }, records),
   holds: call({ ...reading, after }, z.object({ holds, next: after })),
-  /** Null if the log no longer has all changes since `atLeast`. */
+  /** Null if the log no longer has all changes since `atLeast`. A response that isn't the end names the `upTo` with which to continue. */
   changes: call(
-    { ...reading, except: text.nullable() },
-    z.object({ records, holds, told: vectors, isEnd: z.boolean() }).nullable(),
+    { ...reading, except: text.nullable(), upTo: vectors.optional() },
+    z.object({ records, holds, told: vectors, isEnd: z.boolean(), upTo: vectors.optional() }).nullable(),
   ),
   /** `serial` rises with each write of an attempt. */
   write: call({ ...ofShard, attempt: count, serial: count, records, ended }, nothing),

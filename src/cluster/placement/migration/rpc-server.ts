@@ -73,10 +73,13 @@ export class MigrationRpcServer {
     changes: async (request) => {
       const except = request.except === null ? null : parseActorId(request.except);
       const { source, atLeast } = await this.#sourceFor(request);
-      const changes = await source.changes(request.bucket, atLeast, except);
+      const { bucket, shard } = request;
+      const wanted = request.upTo && (await this.#codec.decode(shard, request.upTo));
+      const changes = await source.changes(bucket, atLeast, except, wanted);
       if (!changes) return null;
-      const { records, holds, told, isEnd } = changes;
-      return { records: records.map(packed), holds: [...holds], told: this.#encode(request.shard, told), isEnd };
+      const { records, holds, told, upTo, isEnd } = changes;
+      const response = { records: records.map(packed), holds: [...holds], told: this.#encode(shard, told), isEnd };
+      return isEnd ? response : { ...response, upTo: this.#encode(shard, upTo) };
     },
     write: (request) => this.#write(request),
     clear: async ({ bucket, shard, attempt, after, upTo: encoded }) => {
