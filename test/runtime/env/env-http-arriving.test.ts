@@ -8,8 +8,10 @@ import { join } from "node:path";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { WebSocket } from "ws";
 import { present } from "../../../src/kernel/assert.ts";
+import { GRANTED_CONNECTIONS } from "../../../src/runtime/env/connections.ts";
 import type { Log } from "../../../src/runtime/env/env.ts";
 import { LARGE_REQUEST_BYTES, REQUEST_BYTES } from "../../../src/runtime/env/real/arriving-requests.ts";
+import { collectAll } from "../../../src/runtime/env/real/collector.ts";
 import { makeRealEnv } from "../../../src/runtime/env/real/env.ts";
 import { writeCertificate } from "./certificate-kit.ts";
 
@@ -17,26 +19,27 @@ const silentLog: Log = { info() {}, warn() {}, error() {}, debug() {}, child: ()
 const LARGE = LARGE_REQUEST_BYTES / REQUEST_BYTES;
 const PATIENCE = { timeout: 20_000 };
 
-/** A server of a node with 256 MiB, whose handler waits for each body. */
-async function smallServer(tls?: Awaited<ReturnType<typeof writeCertificate>>["tls"]) {
+/** A server of a node with 256 MiB, whose handler waits for each body, or refuses it. */
+async function smallServer(tls?: Awaited<ReturnType<typeof writeCertificate>>["tls"], refuses = false) {
   const { network, account } = makeRealEnv({ log: silentLog, memoryBytes: 256 * 2 ** 20, ...(tls && { tls }) });
   const limits = { requestTimeoutMs: 60_000, headerBytes: 4_096, connections: 1_000 };
-  const handler = (request: Request) =>
+  const read = (request: Request) =>
     request.arrayBuffer().then(
       ({ byteLength }) => new Response(String(byteLength)),
       () => new Response(null, { status: 400 }),
     );
+  const handler = refuses ? () => new Response(null, { status: 503 }) : read;
   const listener = await network.serveHttp({ host: "127.0.0.1", port: 0 }, handler, limits);
   onTestFinished(() => listener.close());
   const begin = (bodyBytes: number) => {
-    const socket = connect(listener.local.port, "127.0.0.1").on("error", () => {});
+    const socket = connect({ ...listener.local, allowHalfOpen: true }).on("error", () => {});
     onTestFinished(() => void socket.destroy());
     socket.write(`PUT / HTTP/1.1\r\nHost: a\r\nContent-Length: ${bodyBytes}\r\n\r\n`);
     return socket;
   };
   /** In small requests. */
   const counted = () => (account.bytesMax - account.freeBytes("requests")) / REQUEST_BYTES;
-  return { account, begin, counted, port: listener.local.port };
+  return { account, begin, counted, port: listener.local.port, connections: () => listener.connections?.() };
 }
 
 test("a request counts until its body has arrived, or its client has left", async () => {
@@ -82,6 +85,30 @@ test("a handler's refusal of a large body that is still arriving tells the clien
   expect(await refusalOf(100)).toContain("Connection: keep-alive");
 });
 
+test.for(["its handler", "the account", "the port"])("a body that %s has refused takes no memory", async (refuser) => {
+  const { account, begin, counted, connections } = await smallServer(undefined, refuser === "its handler");
+  if (refuser === "the account") {
+    const fitting = Math.floor(account.bytesMax / 2 / LARGE_REQUEST_BYTES) + 1;
+    for (let i = 0; i < fitting; i++) begin(1_000_000);
+    await vi.waitFor(() => expect(counted()).toBe(fitting * LARGE), PATIENCE);
+  } else if (refuser === "the port") {
+    for (let i = 0; i < GRANTED_CONNECTIONS; i++) begin(2);
+    await vi.waitFor(async () => expect(await connections()).toBe(GRANTED_CONNECTIONS), PATIENCE);
+    account.claim("overhead").resize(1);
+  }
+  const piece = Buffer.alloc(2 ** 20);
+  const socket = begin(100 * piece.length);
+  expect(String(await once(socket, "data"))).toMatch(/^HTTP\/1.1 503 /);
+  collectAll();
+  const before = process.memoryUsage().arrayBuffers;
+  let most = before;
+  for (let i = 0; i < 20; i++) {
+    await new Promise((resolve) => socket.write(piece, resolve));
+    most = Math.max(most, process.memoryUsage().arrayBuffers);
+  }
+  expect(most - before).toBeLessThan(piece.length);
+});
+
 test("uploads over HTTP/2 count too, and a refusal leaves their connection open", async () => {
   const folder = mkdtempSync(join(tmpdir(), "starling-arriving-"));
   onTestFinished(() => rmSync(folder, { recursive: true }));
@@ -106,6 +133,29 @@ test("uploads over HTTP/2 count too, and a refusal leaves their connection open"
 
   expect((await begin(0, 2).end("ab").toArray()).join("")).toBe("2");
   await vi.waitFor(() => expect(counted()).toBe(fitting * LARGE), PATIENCE);
+});
+
+test("a process that is larger than its plan closes further connections of HTTP/2, and serves those that it has", async () => {
+  const folder = mkdtempSync(join(tmpdir(), "starling-arriving-"));
+  onTestFinished(() => rmSync(folder, { recursive: true }));
+  const { tls, ca } = await writeCertificate(folder);
+  const { account, port, connections } = await smallServer(tls);
+  const open = () => {
+    const session = connectHttp2(`https://127.0.0.1:${port}`, { ca }).on("error", () => {});
+    onTestFinished(() => session.destroy());
+    return session;
+  };
+  const put = async (session) => (await session.request({ ":method": "PUT" }).end("ab").toArray()).join("");
+  const first = open();
+  expect(await put(first)).toBe("2");
+  for (let i = 0; i < GRANTED_CONNECTIONS; i++) {
+    const silent = connect(port, "127.0.0.1").on("error", () => {});
+    onTestFinished(() => void silent.destroy());
+  }
+  await vi.waitFor(async () => expect(await connections()).toBe(GRANTED_CONNECTIONS + 1), PATIENCE);
+  account.claim("overhead").resize(1);
+  expect(await put(open()).catch(() => "")).toBe("");
+  expect(await put(first)).toBe("2");
 });
 
 test("a request whose client has reset the connection before it was accepted isn't started", async ({ skip }) => {

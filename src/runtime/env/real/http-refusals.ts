@@ -4,6 +4,7 @@ import type { Duplex } from "node:stream";
 import { RequestError } from "@hono/node-server";
 import type { BufferedResponse, Log } from "../env.ts";
 import { isHttp2 } from "./http2.ts";
+import { discardInput } from "./shared-read-buffer.ts";
 
 // The errors that the HTTP server sends by itself, and how it ends the connection of a refused request.
 
@@ -85,8 +86,12 @@ export function refuseBody(incoming: IncomingMessage, outgoing: ServerResponse):
 /** Responds without reading a request. What the client sends is treated like a refused body. A response in HTTP/2 would need a session. */
 export function refuseConnection(socket: Socket): void {
   if (isHttp2(socket)) return void socket.destroy();
-  socket.on("error", () => {}).end(closingResponse(NO_ROOM));
-  socket.resume();
+  socket.on("error", () => {}).write(closingResponse(NO_ROOM));
+  endAfterRefusal(socket);
+}
+
+function endAfterRefusal(socket: Socket): void {
+  discardInput(socket.end());
   setTimeout(stopReading, REFUSAL_LINGER_MS, socket).unref();
 }
 
@@ -139,13 +144,14 @@ export function refuse(error: NodeJS.ErrnoException, socket: Duplex & { _httpMes
   else setTimeout(() => socket.destroy(), REFUSAL_LINGER_MS);
 }
 
-/** The connection of a refused body is closed unless that body ends soon. The client may have passed all of it to the system already, and
- *  would then lose its next request on that connection. So the refusal says `Connection: close`. */
-export function announceCloseIfRefused(incoming: IncomingMessage, outgoing: ServerResponse): void {
+/** If a body is refused while it arrives, its rest isn't parsed, because the parser would copy each piece. The connection then can't serve
+ *  another request, so the refusal says `Connection: close`. */
+export function closeIfRefused(incoming: IncomingMessage, outgoing: ServerResponse): void {
   const writeHead = outgoing.writeHead.bind(outgoing) as (status: number, ...rest: unknown[]) => ServerResponse;
   outgoing.writeHead = (status: number, ...rest: unknown[]) => {
     if (status < 400 || incoming.complete || !outgoing.shouldKeepAlive) return writeHead(status, ...rest);
     outgoing.shouldKeepAlive = false;
+    outgoing.once("finish", () => endAfterRefusal(incoming.socket));
     // With `_last`, Node would close at once. The reset could destroy the refusal before the client has read it.
     return Object.assign(writeHead(status, ...rest), { _last: false });
   };

@@ -26,7 +26,7 @@ import { ArrivingRequests, hasSmallBody } from "./arriving-requests.ts";
 import { noteShortLived } from "./buffer-gc.ts";
 import { type ConnectionState, FastPathConnection, type FastPathParts } from "./http-fast-path.ts";
 import {
-  announceCloseIfRefused,
+  closeIfRefused,
   DOTS_IN_PATH,
   HEADERS_TOO_LARGE,
   problemOf,
@@ -169,7 +169,7 @@ function admissionOf(arriving: ArrivingRequests, limits: HttpLimits): Http2Parts
   return (incoming, outgoing) => {
     // The stream of a Request copies each piece.
     noteGarbage(incoming, limits.takesParts ? 1 : 2);
-    if (!("stream" in incoming || hasSmallBody(incoming))) announceCloseIfRefused(incoming, outgoing);
+    if (!("stream" in incoming || hasSmallBody(incoming))) closeIfRefused(incoming, outgoing);
     const fits = arriving.admit(incoming, outgoing);
     if (!fits) refuseBody(incoming, outgoing);
     return fits;

@@ -28,7 +28,13 @@ export function withSharedReadBuffer(accepted: Socket, onChunk: (chunk: Buffer) 
   const internals = accepted as unknown as SocketInternals;
   // Bytes that the socket has already read would be lost.
   if (typeof internals._handle?.useUserBuffer !== "function" || accepted.readableLength > 0) return null;
-  return accepted instanceof TLSSocket ? patchTlsSocket(accepted, callback) : replace(accepted, callback);
+  return accepted instanceof TLSSocket ? patch(accepted, callback) : replace(accepted, callback);
+}
+
+/** Drops all that the socket receives from now on, without taking memory for it. A parser on the socket gets no further bytes. */
+export function discardInput(socket: Socket): void {
+  if ((socket as unknown as SocketInternals)._handle?.useUserBuffer) patch(socket, () => true);
+  socket.resume();
 }
 
 type OnRead = (sizeBytes: number) => boolean;
@@ -49,8 +55,8 @@ const [BUFFER, CALLBACK] = ["kBuffer", "kBufferCb"].map((name) =>
   Object.getOwnPropertySymbols(new Socket()).find(({ description }) => description === name),
 );
 
-/** A TLS socket can't be replaced, so this sets the internal fields that `tls.connect` would set for `onread`. */
-function patchTlsSocket(accepted: TLSSocket, callback: OnRead): TLSSocket | null {
+/** For a socket that can't be replaced, such as one with TLS. Sets the internal fields that `connect` would set for `onread`. */
+function patch(accepted: Socket, callback: OnRead): Socket | null {
   if (!BUFFER || !CALLBACK) return null;
   const { _handle: handle } = accepted as unknown as SocketInternals;
   const readInto = handle?.useUserBuffer;
