@@ -67,6 +67,15 @@ it("a disk that refuses gives a BlobError", async () => {
   });
 });
 
+it("writes take turns, and start no more threads than they have slots", async () => {
+  const threads = (): number => (process.report.getReport() as { workers: unknown[] }).workers.length;
+  const before = threads();
+  const store = blobFiles(join(root, "one-slot"), new Semaphore(1));
+  await Promise.all([..."0123456789"].map((digit) => store.put(digit.repeat(64), Uint8Array.of(1))));
+  expect(await namesIn(store)).toHaveLength(10);
+  expect(threads()).toBeLessThanOrEqual(Math.max(1, before));
+});
+
 it("the size counts the blobs that were there, and follows writes and removals", async () => {
   const store = blobFiles(join(root, "chunks"), new Semaphore(4));
   await expect.poll(() => store.sizeBytes()).toBe(1);

@@ -1,10 +1,11 @@
+import { execFileSync } from "node:child_process";
 import { once } from "node:events";
 import { connect, createServer, type Socket } from "node:net";
 import { text } from "node:stream/consumers";
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { describe, expect, onTestFinished, test, vi } from "vitest";
 import { GRANTED_CONNECTIONS } from "../../../src/runtime/env/connections.ts";
-import type { Address, Log } from "../../../src/runtime/env/env.ts";
+import type { Address, Log, Stream } from "../../../src/runtime/env/env.ts";
 import { makeRealEnv } from "../../../src/runtime/env/real/env.ts";
 
 const silentLog: Log = { info() {}, warn() {}, error() {}, debug() {}, child: () => silentLog };
@@ -41,6 +42,19 @@ describe.runIf(process.platform === "linux")("a small node's port (skipped unles
     const sockets = open(50).map((socket) => socket.resume());
     await vi.waitFor(() => expect(sockets.filter(({ closed }) => closed)).toHaveLength(40), PATIENCE);
     expect(await listener.connections?.()).toBe(10);
+  });
+
+  test("skips a Redis connection whose client has reset it before it was accepted", async () => {
+    const { network } = makeRealEnv({ log: silentLog });
+    const accepted = vi.fn((stream: Stream) => stream.close());
+    const listener = await network.listen(ANY_PORT, accepted, "redis");
+    onTestFinished(() => listener.close());
+    // This process accepts nothing until the client has ended.
+    const client = `const socket = require("node:net").connect(${listener.local.port}, "127.0.0.1");
+      socket.write("PING\\r\\n", () => socket.resetAndDestroy());`;
+    execFileSync(process.execPath, ["-e", client]);
+    await text(connect(listener.local));
+    expect(accepted).toHaveBeenCalledOnce();
   });
 
   test("isn't shared with a second small node, and is free once it is closed", async () => {
