@@ -1,6 +1,6 @@
 import { z } from "zod";
 import { homeOf, isInside } from "../../core/metadata/homes.ts";
-import { copyBytes, EMPTY_BYTES } from "../../kernel/bytes.ts";
+import { EMPTY_BYTES } from "../../kernel/bytes.ts";
 import { ignoreTransient } from "../../replica/api.ts";
 import { within } from "../../runtime/async/timeout.ts";
 import type { Channel } from "../../runtime/transport/channels.ts";
@@ -55,7 +55,7 @@ export class SetBarrier {
     });
     const confirmAt = async (node: string, served: readonly RowKey[]): Promise<boolean> => {
       if (node === everywhere.replica.node) return this.#confirmHere(served, session);
-      const bytes = copyBytes(encodeBody({ written: served, session }));
+      const bytes = encodeBody({ written: served, session });
       const channel = await this.#router.placement.links.open(node, CHANNEL, { bytes, isLast: true });
       channels.push(channel);
       return (await channel.next()).head === true;

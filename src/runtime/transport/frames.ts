@@ -2,7 +2,7 @@ import { addExtension, Packr } from "msgpackr";
 import { z } from "zod";
 import { ABORT_EARLY } from "../../kernel/abort-early.ts";
 import { InputError } from "../../kernel/assert.ts";
-import { concatBytes } from "../../kernel/bytes.ts";
+import { concatBytes, copyBytes } from "../../kernel/bytes.ts";
 import { pack } from "../../storage/message-pack.ts";
 
 // The length-prefixed framing of the peer protocol. A frame: u32 length (of what follows), u8 type, msgpack body. The length is checked
@@ -40,11 +40,11 @@ for (let type = 1; type < 256; type++)
 const packr = new Packr({ useRecords: false, moreTypes: false, mapsAsObjects: true });
 
 export function encodeBody(body: unknown): Uint8Array {
-  return pack(packr, body);
+  return copyBytes(pack(packr, body));
 }
 
 export function encodeFrame(type: number, body: unknown): Uint8Array {
-  const packed = encodeBody(body);
+  const packed = pack(packr, body);
   const frame = new Uint8Array(5 + packed.length);
   new DataView(frame.buffer).setUint32(0, packed.length + 1);
   frame[4] = type;

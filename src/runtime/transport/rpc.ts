@@ -1,6 +1,6 @@
 import { z } from "zod";
 import { assert, InputError } from "../../kernel/assert.ts";
-import { copyBytes, EMPTY_BYTES } from "../../kernel/bytes.ts";
+import { EMPTY_BYTES } from "../../kernel/bytes.ts";
 import { withTimeout } from "../async/timeout.ts";
 import type { Timers } from "../env/env.ts";
 import type { Channel, Message } from "./channels.ts";
@@ -96,7 +96,7 @@ export function inHead<T>(schema: z.ZodType<T>): Codec<T> {
 
 export function inBytes<T>(schema: z.ZodType<T>): Codec<T> {
   return {
-    encode: (value) => ({ bytes: copyBytes(encodeBody(value)) }),
+    encode: (value) => ({ bytes: encodeBody(value) }),
     decode: ({ bytes = EMPTY_BYTES }) => parseBody(schema, decodeBody(bytes)),
   };
 }

@@ -79,7 +79,7 @@ function fieldsOf(group: Group, actor: string): (number | string)[] {
 
 /** Turns records, sorted by position, into the groups that LOG_SQL.insert puts into the table. */
 export function sortedGroups(names: ActorNames, records: readonly RecordSpan[]): Batch {
-  const groups = new Batch();
+  const groups = new Batch(records.reduce((sum, { start, end }) => sum + CHECKSUM_BYTES + end - start, 0));
   for (const block of blocksOf(records)) {
     const high = block.at(-1)?.pos ?? 0;
     for (const group of groupsOf(block)) addGroup(groups, group, high, names);
@@ -144,7 +144,9 @@ function totalBytes(records: readonly RecordSpan[]): number {
   return records.reduce((sum, record) => sum + bodyBytes(record), 0);
 }
 
-function concatRecords(records: readonly RecordSpan[]): Buffer {
+function concatRecords(records: readonly RecordSpan[]): Uint8Array {
+  const [only] = records;
+  if (only && records.length === 1) return only.bytes.subarray(only.start, only.end);
   const bytes = Buffer.allocUnsafe(records.reduce((sum, { start, end }) => sum + end - start, 0));
   let at = 0;
   for (const record of records) {

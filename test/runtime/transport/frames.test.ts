@@ -1,13 +1,33 @@
 import * as fc from "fast-check";
+import { Packr } from "msgpackr";
 import { describe, expect, it } from "vitest";
 import { InputError } from "../../../src/kernel/assert.ts";
-import { encodeBody, encodeFrame, FrameReader, MAX_FRAME_BYTES } from "../../../src/runtime/transport/frames.ts";
-import { SHARED_BYTES_MAX } from "../../../src/storage/message-pack.ts";
+import {
+  decodeBody,
+  encodeBody,
+  encodeFrame,
+  FrameReader,
+  MAX_FRAME_BYTES,
+} from "../../../src/runtime/transport/frames.ts";
+import { pack, SHARED_BYTES_MAX } from "../../../src/storage/message-pack.ts";
 
 describe("frames of the peer port", () => {
+  const sharedBuffer = () => pack(new Packr(), "small").buffer;
+
   it("don't keep the buffer of a large one", () => {
     encodeFrame(1, new Uint8Array(8 * SHARED_BYTES_MAX));
-    expect(encodeBody("small").buffer.byteLength).toBeLessThanOrEqual(SHARED_BYTES_MAX);
+    expect(sharedBuffer().byteLength).toBeLessThanOrEqual(SHARED_BYTES_MAX);
+  });
+
+  it("are encoded in one buffer, and stay as they are when further ones follow", () => {
+    const bodies = [10, 2_000, 500_000].flatMap((length) => [1, 2, 3].map((n) => new Uint8Array(length).fill(n)));
+    encodeFrame(1, bodies.at(-1));
+    const before = sharedBuffer();
+    const [encoded, frames] = [bodies.map(encodeBody), bodies.map((body) => encodeFrame(1, body))];
+    expect(sharedBuffer() === before).toBe(true);
+    const isBody = (decoded: unknown, i: number) => Buffer.from(decoded as Uint8Array).equals(bodies[i] as Uint8Array);
+    expect(encoded.map(decodeBody).every(isBody)).toBe(true);
+    expect(frames.map((frame) => new FrameReader().push(frame)[0]?.body).every(isBody)).toBe(true);
   });
 
   it("come out as they went in, however the stream is cut into pieces", async () => {

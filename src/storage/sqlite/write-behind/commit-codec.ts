@@ -170,6 +170,7 @@ function writeRows(out: Buffer, rows: Commit["rows"], offsets: number[]): number
   return at;
 }
 
+/** The result is valid only until the next message is packed. */
 function packRest(commit: Commit, actors: readonly ActorId[]): Uint8Array {
   const { cutLog, floors, acks, sums, damaged, deletions, journal, openings, settings } = commit;
   const { dropLog, forgetBeforeMs, packed, changedLeaves } = commit;
