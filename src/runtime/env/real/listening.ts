@@ -17,10 +17,10 @@ export interface Binding {
   readonly sockets?: number;
 }
 
-/** For a port with many clients: 16 on the smallest node, and one with ample memory. */
+/** For a port with many clients: 128 on the smallest node, and one with ample memory. */
 export function listeningSocketsFor(limitBytes: number): number {
   if (limitBytes >= AMPLE_MEMORY_BYTES) return 1;
-  return Math.round((16 * MEMORY_BYTES_MIN) / Math.max(MEMORY_BYTES_MIN, limitBytes));
+  return Math.round((128 * MEMORY_BYTES_MIN) / Math.max(MEMORY_BYTES_MIN, limitBytes));
 }
 
 /** The internals of Node's server that this file uses. */
