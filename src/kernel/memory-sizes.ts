@@ -120,8 +120,6 @@ export interface MemorySizes {
   /** The processes that may fill SQL tables at once. Without one, the node fills a table itself, which is slower. */
   readonly sqlCopiers: number;
 
-  /** By how much V8 may let the heap grow between two full collections. Null: V8 decides, and allows up to 300 %. */
-  readonly heapGrowthPercent: number | null;
   /** The most that a semi-space of V8's young generation may grow to. Null: only V8's own limit applies. */
   readonly semiSpaceBytes: number | null;
 }
@@ -186,7 +184,6 @@ export function memorySizes(limitBytes: number, heapLimitBytes: number): MemoryS
     blobWriters: Math.max(1, Math.floor(4 * share)),
     sqlCopiers: Math.floor(2 * share),
 
-    heapGrowthPercent: isAmple ? null : Math.max(30, Math.round(100 * share)),
     semiSpaceBytes: isAmple ? null : scaled(32),
   };
 }

@@ -55,7 +55,6 @@ test("no size shrinks when the memory grows, and from 2 GiB on only the heap mat
     rowCacheBytes: 64 * MIB,
     requestWeight: 128 * MIB,
     accountBytes: 192 * MIB,
-    heapGrowthPercent: null,
   });
 });
 

@@ -11,7 +11,9 @@ import type { MemoryAccount, MemoryClaim } from "./memory-account.ts";
 const MIB = 2 ** 20;
 /** The process is measured after this many granted bytes. */
 const MEASURE_BYTES = MIB;
-/** Above this part of the memory limit, garbage is collected. */
+/** Young garbage is collected whenever the buffers have grown by this part of the limit. V8 wouldn't, because they are outside its heap. */
+const SCAVENGE_SHARE = 1 / 32;
+/** Above this part of the memory limit, all garbage is collected. */
 const COLLECT_SHARE = 0.62;
 /** Between two collections the process may grow up to this part of the limit. A collection takes about 100 ms, however little it frees. */
 const GOAL_SHARE = 0.76;
@@ -55,6 +57,8 @@ export class MemoryGuard {
   /** The least that the process has used since the last collection. */
   #leastBytes = 0;
   #leastBufferBytes = 0;
+  /** The same since the last scavenge. */
+  #scavengedBufferBytes = 0;
   #timer: Timer | null = null;
 
   constructor(process: GuardedProcess, account: MemoryAccount, timers: Timers) {
@@ -67,15 +71,25 @@ export class MemoryGuard {
     };
   }
 
+  /** Measures the process, and collects if it has grown. To be called also when work without claims may have left garbage. */
+  check(): void {
+    const bufferBytes = this.#process.bufferBytes();
+    this.#scavengedBufferBytes = Math.min(this.#scavengedBufferBytes, bufferBytes);
+    const hasNewBuffers = bufferBytes - this.#scavengedBufferBytes > SCAVENGE_SHARE * this.#process.limitBytes;
+    const isLarge = this.#hasGrown(1);
+    if (!hasNewBuffers && !isLarge) return;
+    this.#process.scavenge();
+    if (isLarge && this.#hasGrown(LEFT_SHARE)) this.#collect();
+    this.#scavengedBufferBytes = this.#process.bufferBytes();
+  }
+
   #note(bytes: number): void {
     if (bytes < 0) this.#releasedBytes -= bytes;
     else this.#grantedBytes += bytes;
     if (this.#grantedBytes < MEASURE_BYTES) return;
     this.#grantedBytes = 0;
     this.#isBusy = true;
-    if (!this.#hasGrown(1)) return;
-    this.#process.scavenge();
-    if (this.#hasGrown(LEFT_SHARE)) this.#collect();
+    this.check();
   }
 
   /** Whether the process is large, and has used this part of the growth that is allowed between two collections. */

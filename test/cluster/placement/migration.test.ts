@@ -141,8 +141,8 @@ it("copies all records while clients write faster than it can read the log", () 
     const large = "x".repeat(600_000);
     for (let i = 0; i < 8; i++) await put(c, "eu1", `old-${i}`, large, "?w=all");
     const slowly =
-      (read) =>
-      (...args) =>
+      <Args extends unknown[]>(read: (...args: Args) => unknown) =>
+      (...args: Args) =>
         c.kernel.sleep(3_000).then(() => read(...args));
     for (const node of c.names) {
       const { source } = c.replica(node).bucketTransfer;

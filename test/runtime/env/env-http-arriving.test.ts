@@ -145,7 +145,8 @@ test("a process that is larger than its plan closes further connections of HTTP/
     onTestFinished(() => session.destroy());
     return session;
   };
-  const put = async (session) => (await session.request({ ":method": "PUT" }).end("ab").toArray()).join("");
+  const put = async (session: ReturnType<typeof open>) =>
+    (await session.request({ ":method": "PUT" }).end("ab").toArray()).join("");
   const first = open();
   expect(await put(first)).toBe("2");
   for (let i = 0; i < GRANTED_CONNECTIONS; i++) {

@@ -14,7 +14,11 @@ function guarded(liveMib: number, { keepsFreedSpace = false, diesYoung = false }
   const usedBytes = (): number => (keepsFreedSpace ? size.peakMib : size.liveMib + size.garbageMib) * MIB;
   const bufferBytes = (): number => size.garbageMib * MIB;
   const scavenge = (): void => void (diesYoung && Object.assign(size, { garbageMib: 0 }));
-  new MemoryGuard({ limitBytes: 256 * MIB, usedBytes, bufferBytes, scavenge, collect }, account, env.timers);
+  const guard = new MemoryGuard(
+    { limitBytes: 256 * MIB, usedBytes, bufferBytes, scavenge, collect },
+    account,
+    env.timers,
+  );
   const serve = (requests: number): void => {
     for (let i = 0; i < requests; i++) {
       const claim = account.claim("requests");
@@ -24,7 +28,7 @@ function guarded(liveMib: number, { keepsFreedSpace = false, diesYoung = false }
       claim.release();
     }
   };
-  return { account, size, serve, advance };
+  return { guard, account, size, serve, advance };
 }
 
 test("garbage is collected before it fills the memory, and not after each request", () => {
@@ -43,7 +47,15 @@ test("a process whose allocator keeps the space of freed buffers doesn't grow wi
 test("garbage that dies young needs no full collections", () => {
   const { size, serve } = guarded(100, { diesYoung: true });
   serve(200);
-  expect([size.peakMib < 170, size.collections]).toEqual([true, 0]);
+  expect([size.peakMib < 115, size.collections]).toEqual([true, 0]);
+});
+
+test("the garbage of work without claims is collected at the next check", () => {
+  const { guard, size } = guarded(100);
+  guard.check();
+  size.garbageMib = 80;
+  guard.check();
+  expect(size.garbageMib).toBe(0);
 });
 
 test("a process that stays too large accepts less work, none if it nears its limit, and all again once it has shrunk", () => {

@@ -1,5 +1,5 @@
 import { scavenge } from "./collector.ts";
-import { setHeapGrowth } from "./heap-growth.ts";
+import { letHeapDouble } from "./heap-growth.ts";
 
 // Triggers V8's scavenger by the volume of streamed objects. Their buffers are off-heap and rarely cause a scavenge, so V8 would free
 // them with a full collection every 30 MB. That costs more than all other work of an upload, and delays all other requests.
@@ -15,10 +15,7 @@ export function noteShortLived(sizeBytes: number): void {
   sinceBytes += sizeBytes;
   if (sinceBytes < SCAVENGE_BYTES) return;
   sinceBytes = 0;
-  if (!isLimitRaised) {
-    // Buffers count towards the heap limit. V8 may set the limit so low that the buffers in flight reach it repeatedly.
-    setHeapGrowth(100);
-    isLimitRaised = true;
-  }
+  if (!isLimitRaised) letHeapDouble();
+  isLimitRaised = true;
   scavenge();
 }

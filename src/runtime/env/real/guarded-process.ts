@@ -1,4 +1,5 @@
 import { openSync, readSync } from "node:fs";
+import { PerformanceObserver } from "node:perf_hooks";
 import { getHeapStatistics } from "node:v8";
 import { AMPLE_MEMORY_BYTES, MEMORY_BYTES_MIN } from "../../../kernel/memory-sizes.ts";
 import { processStatusFile } from "../../../platform.ts";
@@ -14,7 +15,9 @@ export function guardProcess({ memory, account, timers }: Pick<Env, "memory" | "
   const usedBytes = statusFile === null ? process.memoryUsage.rss : anonymousBytesReader(statusFile);
   const bufferBytes = (): number => getHeapStatistics().external_memory;
   freeBuffersWhileCollecting();
-  new MemoryGuard({ limitBytes, usedBytes, bufferBytes, scavenge, collect: collectAll }, account, timers);
+  const guard = new MemoryGuard({ limitBytes, usedBytes, bufferBytes, scavenge, collect: collectAll }, account, timers);
+  // Any work fills the young generation, and so leads to a collection.
+  new PerformanceObserver(() => guard.check()).observe({ type: "gc" });
 }
 
 /** Linux can drop the pages of mapped files, such as the program, so they don't count. */

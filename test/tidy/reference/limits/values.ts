@@ -23,7 +23,7 @@ export const AMPLE: MemorySizes = memorySizes(AMPLE_MEMORY_BYTES, AMPLE_MEMORY_B
 export const SMALLEST: MemorySizes = memorySizes(MEMORY_BYTES_MIN, MEMORY_BYTES_MIN);
 
 /** The part of the heap that a budget gets on a small node, where no budget has reached its maximum. */
-export function shareOfHeap(budget: Exclude<keyof MemorySizes, "heapGrowthPercent" | "semiSpaceBytes">): number {
+export function shareOfHeap(budget: Exclude<keyof MemorySizes, "semiSpaceBytes">): number {
   // Each share of this heap is a whole number of bytes. The memory limit leaves exactly this much for the heap.
   const heapBytes = 150 * 2 ** 20;
   return memorySizes(2 * (heapBytes + 32 * 2 ** 20), heapBytes)[budget] / heapBytes;
