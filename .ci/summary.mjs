@@ -13,6 +13,7 @@ const NEEDS_DATA = "needs external data:";
 const ONLY_IN_FULL_RUN = [
   "more seeds, fuzzer inputs and planted bugs",
   "the simulator's long seed, and the fuzzer's check of heap growth",
+  "the memory campaign's runs with all loads",
   "the package's build by `prepack`, and its installation from git",
   "the manual's site, with its links and its search",
 ];

@@ -13,7 +13,7 @@ const BY_SUBJECT: Readonly<Record<string, readonly string[]>> = {
   backups: ["backup-making", "backup-archive", "backup-roles", "backup-s3", "restore-access", "restore-devices"],
   security: ["secure-callers", "tokens", "audit", "persons", "persons-limits"],
   "the node's process": ["ports", "reload", "socket-thread", "open-connections"],
-  memory: ["memory-campaign/checks"],
+  memory: ["memory-campaign/checks", "memory-campaign/short-run"],
   operating: ["debug-bundle", "console", "console-taken", "console-policies"],
   "the CLI": ["cli", "cli-control", "cli-cut", "apply"],
   "rules for all commands": ["commands/consent", "commands/partial-results"],

@@ -148,8 +148,10 @@ export const backups: BackgroundLoad = {
   ...OF_RECORDS,
   async prepare(stage) {
     await stage.datasets.shared(stage.bytes, stage.isInHome);
+    // A scheduled backup may be running.
+    const start = { method: "POST", path: "/v1/backup", refusals: ["backup-running"] };
     const backUp = (full: boolean): Promise<void> =>
-      complete<BackupStatus>(stage, { method: "POST", path: "/v1/backup", body: jsonBody({ full }) }, ({ run }) => ({
+      complete<BackupStatus>(stage, { ...start, body: jsonBody({ full }) }, ({ run }) => ({
         state: run.state,
         problems: [run, ...(run.shards?.failed ?? [])].flatMap(({ reason }) => reason ?? []),
       }));
