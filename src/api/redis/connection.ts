@@ -99,6 +99,7 @@ export class RedisConnection implements Connection, Holder {
       mustKeep: (bytes) => this.#mustKeep(bytes),
       close: () => this.#stop(),
       isDropped: () => this.#isDropped,
+      isClosed: () => this.#isClosed,
     });
     const dropStranger = (): void => void (this.#client.needsLogin && this.drop());
     this.#loginTimer = this.#client.needsLogin ? parts.env.timers.after(LOGIN_MS, dropStranger) : null;

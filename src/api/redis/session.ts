@@ -45,6 +45,8 @@ export interface Output {
   close(): void;
   /** True once this side has ended the connection. No command begins after that. */
   isDropped(): boolean;
+  /** True once replies can't be delivered. */
+  isClosed(): boolean;
 }
 
 /** Undefined if the connection has ended, or if the command has sent its replies itself. */
@@ -213,6 +215,7 @@ export class Session {
       while (replies.length < plan.calls.length && !refusal) {
         heldBytes ||= sizeOf(replies);
         if (at > 0 && !(await hold(Math.max(heldBytes, grantedBytes)))) return;
+        if (!isWrite && this.#output.isClosed()) return;
         const calls = all.slice(at, at + step);
         const request = { bucket, calls, isWrite: isWrite || this.#readsAtWriter, isAtomic, needsMajority };
         const part = await route(this.#parts.db.router, context, request);

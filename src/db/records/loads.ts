@@ -1,4 +1,5 @@
 import type { Row } from "../../../crdt/index.ts";
+import { Unavailable } from "../../replica/api.ts";
 import { CELL_BYTES } from "../../replica/rows/cell-weight.ts";
 import { Semaphore } from "../../storage/mutex.ts";
 import type { LocalShard } from "../local-shard.ts";
@@ -14,21 +15,30 @@ const COPIES = 2;
 const LARGE_BYTES = 2 ** 18;
 /** After this many small records in a row, a node expects no large one. */
 const SMALL_LOADS = 1_000;
+/** How long a load waits behind large ones. Thousands of clients can ask for more than a small node loads in minutes. */
+export const QUEUE_MS = 5_000;
 
-/** Null if the record was no longer wanted. */
-type Loaded = { readonly row: Row } | null;
+interface Loaded {
+  readonly row: Row;
+}
 
 const ofShards = new WeakMap<LocalShard["replica"], Semaphore>();
 const ofNodes = new WeakMap<LocalShard["env"]["account"], LargeLoads>();
 
-/** Runs `load` when it is its turn. */
-export function inTurn<T extends Loaded>(local: LocalShard, load: () => Promise<T>): Promise<T> {
-  const { account } = local.env;
+/** Runs `load` when it is its turn, or resolves with null if it is no longer wanted then. Rejects with Unavailable after QUEUE_MS. */
+export function inTurn<T extends Loaded>(
+  local: LocalShard,
+  load: () => Promise<T>,
+  isWanted: () => boolean,
+): Promise<T | null> {
+  const { account, clock } = local.env;
+  const loadIfWanted = (): Promise<T | null> => (isWanted() ? load() : Promise.resolve(null));
   const turns = ofShards.getOrInsertComputed(local.replica, () => new Semaphore(LOADS_MAX));
   const fitting = Math.floor(account.bytesMaxOf("requests") / (COPIES * local.config.limits.rowBytes));
-  if (fitting >= LOADS_MAX) return turns.run(load);
+  if (fitting >= LOADS_MAX) return turns.run(loadIfWanted);
   const large = ofNodes.getOrInsertComputed(account, () => new LargeLoads(local.env, Math.max(1, fitting)));
-  return turns.run(() => large.run(load));
+  const untilMs = clock.monotonicMs() + QUEUE_MS;
+  return turns.run(() => large.run(loadIfWanted, isWanted, untilMs));
 }
 
 class LargeLoads {
@@ -43,11 +53,14 @@ class LargeLoads {
     this.#turns = new Semaphore(count);
   }
 
-  run<T extends Loaded>(load: () => Promise<T>): Promise<T> {
-    return this.#since < SMALL_LOADS ? this.#turns.run(() => this.#runAsLarge(load)) : load().then(this.#note);
+  run<T extends Loaded>(load: () => Promise<T | null>, isWanted: () => boolean, untilMs: number): Promise<T | null> {
+    if (this.#since >= SMALL_LOADS) return load().then(this.#note);
+    return this.#turns.run(async () => (isWanted() ? this.#runAsLarge(load, untilMs) : null));
   }
 
-  async #runAsLarge<T extends Loaded>(load: () => Promise<T>): Promise<T> {
+  async #runAsLarge<T extends Loaded>(load: () => Promise<T | null>, untilMs: number): Promise<T | null> {
+    if (this.#bytes > 0 && this.#env.clock.monotonicMs() > untilMs)
+      throw new Unavailable("overloaded", "reads of large records wait for this node's memory: retry shortly");
     const claim = this.#env.account.claim("requests");
     try {
       // A record in memory is loaded without any I/O, so a long queue would otherwise block the event loop.
@@ -59,7 +72,7 @@ class LargeLoads {
     }
   }
 
-  readonly #note = <T extends Loaded>(loaded: T): T => {
+  readonly #note = <T extends Loaded>(loaded: T | null): T | null => {
     const bytes = loaded ? sizeOf(loaded.row) : 0;
     if (bytes >= LARGE_BYTES) [this.#bytes, this.#since] = [bytes, 0];
     else if (loaded) this.#since += 1;

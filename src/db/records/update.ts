@@ -2,13 +2,7 @@ import type { Op, Row } from "../../../crdt/index.ts";
 import type { Policy } from "../../core/conflicts/policy.ts";
 import { type Expiring, shownExpiryOf } from "../../core/conflicts/shown-expiry.ts";
 import { present } from "../../kernel/assert.ts";
-import {
-  type ClientWrite,
-  type CurrentRecord,
-  type ReadResult,
-  RefusedItem,
-  type WriteResult,
-} from "../../replica/api.ts";
+import { type ClientWrite, type CurrentRecord, RefusedItem, type WriteResult } from "../../replica/api.ts";
 import type { RowKey } from "../../storage/store.ts";
 import { notMet, waitsFor } from "../consistency/durability.ts";
 import { type WriteLevel, writeLevel } from "../consistency/levels.ts";
@@ -84,9 +78,7 @@ export async function readState(
   context.caller.mustRecord("read", key.bucket, key.key);
   if (!isReadable(local)) await mustBeReadable(local);
   if (!isPlain(local, context, key.bucket)) await meetSession(local, context, placeOf(local, key));
-  const read = await inTurn<ReadResult | null>(local, () =>
-    isWanted() ? local.replica.read(key) : Promise.resolve(null),
-  );
+  const read = await inTurn(local, () => local.replica.read(key), isWanted);
   return read && stateOf(read, local.policies.of(key.bucket, key.key), Math.floor(local.env.clock.wallMs()));
 }
 

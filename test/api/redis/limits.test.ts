@@ -250,6 +250,19 @@ describe("memory", () => {
       }
     }));
 
+  it("the reads of a client that has left load nothing more, but its writes run", () =>
+    withNode(async (c) => {
+      const [staying, leaving] = [await connect(c, "eu"), await connect(c, "eu")];
+      const replica = c.replica("eu");
+      const read = replica.read.bind(replica);
+      const loads = vi.spyOn(replica, "read").mockImplementation((key) => c.kernel.sleep(100).then(() => read(key)));
+      void leaving.pipeline(...times(1_000, "GET k"), "SET done yes");
+      leaving.stream.close();
+      await c.kernel.sleep(30_000);
+      expect(loads.mock.calls.length).toBeLessThan(100);
+      expect(await staying.send("GET done")).toBe("yes");
+    }));
+
   /** How many records the node loads at once if five clients ask for these keys. */
   async function mostLoads(c: SimCluster, keys: readonly string[]): Promise<number> {
     const replica = c.replica("eu");
@@ -279,6 +292,23 @@ describe("memory", () => {
         expect(await mostLoads(c, numbers(16))).toBe(32);
         await client.send("EXISTS k");
         expect(await mostLoads(c, times(16, "k"))).toBe(4);
+      },
+      { rowBytes: 256 * MIB },
+    ));
+
+  it("reads that queue behind large ones are served or refused within seconds", () =>
+    withNode(
+      async (c) => {
+        const clients = await Promise.all(times(200, "eu").map((node) => connect(c, node)));
+        await clients[0]?.pipeline(["SET", "k", "v".repeat(MIB / 4)], "EXISTS k");
+        const replica = c.replica("eu");
+        const read = replica.read.bind(replica);
+        replica.read = (key) => c.kernel.sleep(500).then(() => read(key));
+        const startedMs = c.kernel.nowMs;
+        const replies = await Promise.all(clients.map((client) => client.send("STRLEN k")));
+        expect(new Set(replies)).toEqual(new Set([MIB / 4, expect.stringMatching(/^-UNAVAILABLE overloaded/)]));
+        expect(c.kernel.nowMs - startedMs).toBeLessThan(10_000);
+        expect(await clients[0]?.send("STRLEN k")).toBe(MIB / 4);
       },
       { rowBytes: 256 * MIB },
     ));

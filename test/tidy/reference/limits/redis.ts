@@ -20,6 +20,7 @@ import * as prelude from "../../../../src/api/redis/scripts/prelude.ts";
 import * as scriptsSource from "../../../../src/api/redis/scripts/source.ts";
 import * as transaction from "../../../../src/api/redis/transaction.ts";
 import * as watchedKeys from "../../../../src/api/redis/watched-keys.ts";
+import * as loads from "../../../../src/db/records/loads.ts";
 import * as majorityCreate from "../../../../src/db/records/majority-create.ts";
 import * as memorySizes from "../../../../src/kernel/memory-sizes.ts";
 import * as grantor from "../../../../src/replica/reservations/grantor.ts";
@@ -85,6 +86,11 @@ export const REDIS: readonly Section[] = [
       [
         `time for which a command or a reply of more than ${bytes(room.SMALL_BYTES)} waits for memory`,
         `up to ${seconds(room.WAIT_MS)}`,
+        "`UNAVAILABLE overloaded`",
+      ],
+      [
+        "time for which a read waits behind reads of large values, on a node with less than 1 GiB",
+        `up to ${seconds(loads.QUEUE_MS)}`,
         "`UNAVAILABLE overloaded`",
       ],
       [
