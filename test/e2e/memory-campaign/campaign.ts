@@ -166,7 +166,7 @@ class Campaign {
     const work = Promise.all(
       jobs.map(async ({ name, run }) => {
         await round.pause(roundMs / 4);
-        await run();
+        await run(round);
         count(name, 1);
         print(`  = ${name}: done after ${Math.round((performance.now() - startedMs) / 1000)} s`);
       }),
@@ -281,5 +281,5 @@ interface PreparedClients {
 
 interface Prepared {
   readonly clients: PreparedClients[];
-  readonly jobs: { name: string; run: () => Promise<void> }[];
+  readonly jobs: { name: string; run: (round: Lifetime) => Promise<void> }[];
 }

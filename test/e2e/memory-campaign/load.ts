@@ -4,6 +4,7 @@ import type { Rng } from "../../../src/kernel/rng.ts";
 import type { Datasets } from "./datasets.ts";
 import type { Caller } from "./http.ts";
 import type { Ledger } from "./ledger.ts";
+import type { Lifetime } from "./lifetime.ts";
 import type { Node, Nodes } from "./nodes.ts";
 import type { Operator } from "./operator.ts";
 
@@ -61,7 +62,7 @@ export interface BackgroundLoad extends Limits {
   /** A round has at most one load that restarts a node. */
   readonly restarts?: boolean;
   /** Runs before the round. The function that it returns runs beside the clients, until the work is done. */
-  prepare(stage: Stage): Promise<() => Promise<void>>;
+  prepare(stage: Stage): Promise<(round: Lifetime) => Promise<void>>;
 }
 
 /** The default of `limits.connections`, less some for the operator and for connections that are closing. */

@@ -107,7 +107,8 @@ export const repair: BackgroundLoad = {
   },
 };
 
-/** A bucket moves into the home or out of it, while one client writes to it. */
+/** A bucket moves into the home or out of it, while one client writes to it. That client leaves with the others: a move waits for as
+ *  long as its last round would be slow. */
 export const moves: BackgroundLoad = {
   ...OF_RECORDS,
   async prepare(stage) {
@@ -117,10 +118,10 @@ export const moves: BackgroundLoad = {
     await filled(stage, "", bucket);
     const body = jsonBody({ to: isInHome ? "everywhere" : HOME.name });
     const start = { method: "POST", path: `/v1/buckets/${bucket}/move?timeoutMs=30000`, body };
-    return async () => {
+    return async (round) => {
       let isMoving = true;
       const write = async (): Promise<void> => {
-        for (let turn = 0; isMoving; turn++) {
+        for (let turn = 0; isMoving && !round.isOver; turn++) {
           const [record, value] = [recordAt(bucket, `changing/${turn % 16}`), jsonValue(rng, bytes)];
           const more = { refusals: ["bucket-closed", "moved"] };
           await operator.persist("writing during a move", node, (caller) => put(caller, ledger, record, value, more));
