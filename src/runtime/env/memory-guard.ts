@@ -71,7 +71,7 @@ export class MemoryGuard {
     };
   }
 
-  /** Measures the process, and collects if it has grown. To be called also when work without claims may have left garbage. */
+  /** Measures the process, and collects if it has grown. To be called regularly, for work that takes no new claims. */
   check(): void {
     const bufferBytes = this.#process.bufferBytes();
     this.#scavengedBufferBytes = Math.min(this.#scavengedBufferBytes, bufferBytes);

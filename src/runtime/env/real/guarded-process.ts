@@ -1,11 +1,13 @@
 import { openSync, readSync } from "node:fs";
-import { PerformanceObserver } from "node:perf_hooks";
 import { getHeapStatistics } from "node:v8";
 import { AMPLE_MEMORY_BYTES, MEMORY_BYTES_MIN } from "../../../kernel/memory-sizes.ts";
 import { processStatusFile } from "../../../platform.ts";
 import type { Env } from "../env.ts";
 import { MemoryGuard } from "../memory-guard.ts";
 import { collectAll, freeBuffersWhileCollecting, scavenge } from "./collector.ts";
+
+/** Work that holds one claim, such as a backup, can leave about 8 MiB of garbage in this time. */
+const CHECK_MS = 40;
 
 /** Starts the memory guard of this process, unless its memory is ample. The process must run no other node. */
 export function guardProcess({ memory, account, timers }: Pick<Env, "memory" | "account" | "timers">): void {
@@ -16,8 +18,7 @@ export function guardProcess({ memory, account, timers }: Pick<Env, "memory" | "
   const bufferBytes = (): number => getHeapStatistics().external_memory;
   freeBuffersWhileCollecting();
   const guard = new MemoryGuard({ limitBytes, usedBytes, bufferBytes, scavenge, collect: collectAll }, account, timers);
-  // Any work fills the young generation, and so leads to a collection.
-  new PerformanceObserver(() => guard.check()).observe({ type: "gc" });
+  setInterval(() => guard.check(), CHECK_MS).unref();
 }
 
 /** Linux can drop the pages of mapped files, such as the program, so they don't count. */
