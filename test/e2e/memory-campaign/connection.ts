@@ -4,6 +4,7 @@ import { connect, type Socket } from "node:net";
 import type { Caller } from "./http.ts";
 import { cancelled } from "./lifetime.ts";
 import { type Pace, restAfter, SILENCE_MS, writeAt } from "./pace.ts";
+import { reset } from "./reset.ts";
 import { closedBy, isRefusal, Setback } from "./setbacks.ts";
 import type { Value } from "./values.ts";
 
@@ -67,8 +68,7 @@ export class Connection implements Disposable {
 
   [Symbol.dispose](): void {
     // After an orderly close, the node would still have to run the commands that it has received.
-    if (!this.#socket.connecting) this.#socket.resetAndDestroy();
-    this.#socket.destroy();
+    reset(this.#socket);
   }
 
   async #await(replies: number, pace: Pace, isDue: boolean): Promise<void> {

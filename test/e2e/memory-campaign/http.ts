@@ -4,6 +4,7 @@ import { Agent, type IncomingMessage, request } from "node:http";
 import { cancelled, type Lifetime } from "./lifetime.ts";
 import type { Node } from "./nodes.ts";
 import { type Pace, restAfter, SILENCE_MS, writeAt } from "./pace.ts";
+import { reset } from "./reset.ts";
 import { closedBy, errorOf, type Problem, Setback } from "./setbacks.ts";
 import { joined, sizeOf, type Value } from "./values.ts";
 
@@ -72,7 +73,7 @@ export function send({ node, pace, round, grace }: Caller, call: Call): Promise<
     forget();
     if (incoming?.readableEnded && outgoing.writableFinished) return;
     // After an orderly close, the node would still have to respond. Thousands of abandoned requests would keep it busy for many minutes.
-    if (outgoing.socket?.connecting === false) outgoing.socket.resetAndDestroy();
+    if (outgoing.socket) reset(outgoing.socket);
     outgoing.destroy();
   });
 }
