@@ -11,6 +11,9 @@ import { SMALL_BYTES } from "./room.ts";
 
 /** The connections may always hold this much, so that they make progress when other parts fill the account. */
 const GRANTED_BYTES = 2 * 2 ** 20;
+/** A connection whose command waits for room has read its first piece, and its stream reads ahead. One may wait for each so many bytes
+ *  of the account, which is about three times that. */
+export const ACCOUNT_BYTES_PER_WAITER: number = 2 ** 19;
 /** Time is counted in ticks of a timer, so that a blocked event loop makes no client seem slow. */
 const TICK_MS = 250;
 /** A client is behind if, in this time, it has neither finished what it had to read or send, nor moved this much. */
@@ -50,6 +53,11 @@ export class ConnectionMemory {
   /** True while publishers must wait for subscribers. */
   get isFullOfMessages(): boolean {
     return this.#messageBytes > GRANTED_BYTES && this.isShort;
+  }
+
+  /** False if a large command that doesn't fit must be refused at once. */
+  get mayWait(): boolean {
+    return this.#waiting * ACCOUNT_BYTES_PER_WAITER < this.#env.account.bytesMax;
   }
 
   get pieceBytes(): number {

@@ -30,6 +30,8 @@ const BACKLOG_BYTES = 16 * 2 ** 20;
 export const CONNECTION_BYTES_MAX: number = 64 * 2 ** 20;
 /** A command exists as input and as words, and later as words, as values and as log entries. */
 const COMMAND_COPIES = 3;
+/** A large command is admitted only if this much stays free. Commands that filled the account would all wait for room for their replies. */
+const SPARED_BYTES = 4 * 2 ** 20;
 /** After this time, a pipeline yields to the event loop. Reads of cached records would never do so by themselves. */
 const TURN_MS = 10;
 
@@ -235,11 +237,15 @@ export class RedisConnection implements Connection, Holder {
   #admit(bytes: number): boolean {
     const growth = this.#session.commandBytes + bytes - this.#admittedBytes;
     if (growth <= SMALL_BYTES || this.#isDropped) return true;
-    if (!this.#commandRoom.tryGrow(growth)) return false;
+    if (!this.#commandRoom.tryGrow(this.#withSpared(growth))) return false;
     this.#admittedBytes += growth;
     this.#measure();
     this.#commandRoom.release();
     return true;
+  }
+
+  #withSpared(bytes: number): number {
+    return Math.max(bytes, Math.min(bytes + Math.floor(SPARED_BYTES / COMMAND_COPIES), this.#commandRoom.bytesMax));
   }
 
   /** False if the command must be refused. A connection that already has room for a part of a command or a transaction
@@ -251,9 +257,9 @@ export class RedisConnection implements Connection, Holder {
     this.#admittedBytes = Math.max(0, this.#admittedBytes - before + session.commandBytes);
     await this.#hold(0);
     if (this.#admit(bytes)) return true;
-    if (this.#admittedBytes > SMALL_BYTES) return false;
+    if (this.#admittedBytes > SMALL_BYTES || !this.#parts.memory.mayWait) return false;
     this.#pause(true);
-    const waiting = this.#commandRoom.renew(session.commandBytes + bytes, WAIT_MS);
+    const waiting = this.#commandRoom.renew(this.#withSpared(session.commandBytes + bytes), WAIT_MS);
     return (await this.#parts.memory.during(waiting)) && this.#admit(bytes);
   }
 

@@ -69,13 +69,15 @@ function sendToOneShard(router: Router, context: Context, request: Calls): Promi
 }
 
 async function retrying<T>(router: Router, attempt: () => Promise<T>): Promise<T> {
-  for (let waitedMs = 0; ; waitedMs += RETRY_MS) {
+  const { clock, timers } = router.everywhere.env;
+  for (let untilMs: number | undefined; ;) {
     try {
       return await attempt();
     } catch (error) {
       const isBrief = error instanceof NoMemory || WHILE_MOVING.has(problemOf(error)?.problem.type);
-      if (waitedMs >= LEVEL_MS || !isBrief) throw error;
-      await sleep(router.everywhere.env.timers, RETRY_MS);
+      untilMs ??= clock.monotonicMs() + LEVEL_MS;
+      if (clock.monotonicMs() >= untilMs || !isBrief) throw error;
+      await sleep(timers, RETRY_MS);
     }
   }
 }

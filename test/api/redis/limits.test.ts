@@ -1,6 +1,6 @@
 import { describe, expect, it, vi } from "vitest";
 import { CommandReader } from "../../../src/api/redis/command-reader.ts";
-import { ConnectionMemory } from "../../../src/api/redis/connection-memory.ts";
+import { ACCOUNT_BYTES_PER_WAITER, ConnectionMemory } from "../../../src/api/redis/connection-memory.ts";
 import type { Scope } from "../../../src/api/redis/database-commands.ts";
 import { globOf } from "../../../src/api/redis/glob.ts";
 import { Keyspace } from "../../../src/api/redis/keyspace.ts";
@@ -382,6 +382,22 @@ describe("in an account of 12 MiB", () => {
       expect(peakBytes()).toBeLessThanOrEqual(13 * MIB);
     }));
 
+  it("large commands leave room for their replies", () =>
+    withSmallAccount(async (c) => {
+      const clients = await connectAll(c, 12);
+      await clients[0]?.send(["SET", "k", LARGE]);
+      const script = [
+        "EVAL",
+        "redis.call('set', KEYS[1], ARGV[1]) return redis.call('get', 'k')",
+        "2",
+        "other",
+        "k",
+        VALUE,
+      ];
+      const replies = await Promise.all(clients.map((client) => client.send(script)));
+      expect(replies.filter((reply) => reply !== LARGE)).toEqual([]);
+    }));
+
   it("clients that stop reading or sending are closed when another needs their memory", () =>
     withSmallAccount(async (c, { closed }) => {
       const [client, deaf, mute] = [await connect(c, "eu"), await connect(c, "eu"), await connect(c, "eu")];
@@ -449,6 +465,21 @@ describe("in an account of 12 MiB", () => {
       );
       others.release();
       expect([(await client.send("GETDEL k")) === VALUE, closed]).toEqual([true, []]);
+    }));
+
+  it("only so many large commands wait, and further ones are refused at once", () =>
+    withSmallAccount(async (c, { fill }) => {
+      using size = vi.spyOn(present(c.member("eu").node, "the node runs").env.account, "bytesMax", "get");
+      const clients = await connectAll(c, 6);
+      size.mockReturnValue(4 * ACCOUNT_BYTES_PER_WAITER);
+      const replies: unknown[] = [];
+      const sent = clients.map(async (client) => replies.push(await client.send(["SET", "k", "v".repeat(100_000)])));
+      await c.kernel.sleep(1_000);
+      expect(replies).toEqual(times(2, OVERLOADED));
+      size.mockRestore();
+      fill().release();
+      await Promise.all(sent);
+      expect(replies.slice(2)).toEqual(times(4, "+OK"));
     }));
 
   it("subscriptions that don't fit are refused", () =>

@@ -89,6 +89,11 @@ export const REDIS: readonly Section[] = [
         "`UNAVAILABLE overloaded`",
       ],
       [
+        "commands that wait for memory",
+        `one for each ${bytes(connectionMemory.ACCOUNT_BYTES_PER_WAITER)} of the node's account`,
+        "`UNAVAILABLE overloaded`",
+      ],
+      [
         "time for which a read waits behind reads of large values, on a node with less than 1 GiB",
         `up to ${seconds(loads.QUEUE_MS)}`,
         "`UNAVAILABLE overloaded`",
