@@ -1,4 +1,5 @@
 import { z } from "zod";
+import { FULL } from "../../cluster/placement/rpc/shard-rpc.ts";
 import type { Shard } from "../../cluster/placement/shard-map.ts";
 import type { HeldShard } from "../../cluster/placement/shards/held-shard.ts";
 import { homeOf } from "../../core/metadata/homes.ts";
@@ -191,13 +192,14 @@ export class ShardFeeds {
     const request = parseBody(requestSchema, first.head);
     if (request.session !== undefined && held.isReady && !(await this.#hasSession(held, request)))
       return channel.refuse("not-ready");
-    if (!held.isWhole || this.#isFull(held)) return channel.refuse("not-ready");
+    if (!held.isWhole) return channel.refuse("not-ready");
+    if (this.#isFull(held)) return channel.refuse(FULL);
     const from = await this.#resolveStart(held, request.start);
     const { streamMemory } = this.#router.everywhere;
     // During that wait, a holder that has just started may have reached a peer that is ahead of it.
-    const claim =
-      held.isWhole && streamMemory.tryClaim(FEED_BYTES + SHARD_BYTES + bytesAtHolder(request.scope.ranges, true));
-    if (!claim) return channel.refuse("not-ready");
+    if (!held.isWhole) return channel.refuse("not-ready");
+    const claim = streamMemory.tryClaim(FEED_BYTES + SHARD_BYTES + bytesAtHolder(request.scope.ranges, true));
+    if (!claim) return channel.refuse(FULL);
     const chunks = this.#openChunks(held, request, from, claim);
     const stop = held.onEnd(() => channel.close("the node no longer holds this shard"));
     try {

@@ -2,6 +2,7 @@ import { expect, it, vi } from "vitest";
 import { shardAt } from "../../../src/cluster/placement/shard-map.ts";
 import { ShardLanes } from "../../../src/db/documents/shard-lanes.ts";
 import type { Router } from "../../../src/db/router/router.ts";
+import { present } from "../../../src/kernel/assert.ts";
 import { Unavailable } from "../../../src/replica/api.ts";
 import { Channel } from "../../../src/runtime/transport/channels.ts";
 import { socketMemory } from "../../api/editors/socket-memory.ts";
@@ -15,7 +16,7 @@ it("the readers of one node follow at most 8,000 shards, and a holder serves at 
     const head = { scope: { bucket: "b", prefix: "" }, isLines: true, start: "snapshot", pieceBytes: 0 };
     const open = () => shardRpc.call(shardOf(c, "k"), { kind: "changes", head, mayRepeat: true });
     const [first] = await Promise.all(Array.from({ length: 4_000 }, open));
-    await expect(open()).rejects.toThrow("no holder");
+    await expect(open()).rejects.toThrow("no room for another reader");
     if (first?.here === null) first.channel.close("the reader has left");
     await open();
 
@@ -27,7 +28,17 @@ it("the readers of one node follow at most 8,000 shards, and a holder serves at 
     expect(await said(await follow())).toMatch(/^503 .*too-many-streams.*8000 shards/);
     asked.mockRestore();
     await Promise.all(waiting);
-    expect(await said(await follow())).toMatch(/^503 .*no-holder/);
+    expect(await said(await follow())).toMatch(/^503 .*too-many-streams.*no room for another reader/);
+  }));
+
+it("a reader learns that the holder has no memory for it", () =>
+  withHome(1, { shards: 1, regions: { eu: 1 } }, async (c) => {
+    for (const node of c.names.filter((name) => name !== "us1")) {
+      const { account } = present(c.member(node).node, "the node runs").env;
+      account.claim("documents").resize(account.bytesMaxOf("documents"));
+    }
+    const response = await c.request("us1", { method: "GET", path: "/v1/changes?bucket=b" });
+    expect(await said(response)).toMatch(/^503 .*too-many-streams.*has no room/);
   }));
 
 it("a node carries at most 8,000 lanes of editors to other nodes", async () => {

@@ -28,6 +28,8 @@ const UNREACHABLE = "unreachable";
 const NOT_READY = "not-ready";
 /** All holders have lost the shard. */
 const LOST = "lost";
+/** A holder's refusal of a feed for which it has no memory, or which exceeds its number of feeds. */
+export const FULL = "full";
 
 const requestHead = z.object({
   kind: text,
@@ -108,7 +110,7 @@ export class ShardRpc {
     });
   }
 
-  /** Finds a holder that is fit, else one that serves. Rejects with Unavailable `no-holder`, with Moved, and with NoAnswer. */
+  /** Finds a holder that is fit, else one that serves. Rejects with Unavailable `no-holder` or `too-many-streams`, with Moved, and with NoAnswer. */
   async call(shard: Shard, request: ShardRpcRequest): Promise<ReachedHolder> {
     const { env, plane } = this.#options;
     // While the cluster waits to open, a holder that runs a release before 0.2.0 would accept the request.
@@ -133,8 +135,10 @@ export class ShardRpc {
       const isDown = (node: string): boolean =>
         node !== this.#options.self && (round.refusals.get(node) ?? UNREACHABLE) === UNREACHABLE;
       const isHopeless = request.node !== undefined || except.length > 0 || holds.every(isDown);
-      if (isHopeless || env.clock.monotonicMs() >= untilMs)
-        throw noHolder(shard, request.node ? [request.node] : holds);
+      if (isHopeless || env.clock.monotonicMs() >= untilMs) {
+        const full = [...round.refusals].find(([, why]) => why === FULL)?.[0];
+        throw full ? holderIsFull(shard, full) : noHolder(shard, request.node ? [request.node] : holds);
+      }
       await sleep(env.timers, RETRY_MS);
     }
   }
@@ -189,7 +193,7 @@ export class ShardRpc {
       round.refusals.set(node, why);
       if (isDetour && why === UNREACHABLE) round.noDetour.add(node);
       if (why === "moved") await within(env, LEARN_MS, plane.learnFrom(node));
-      else if (why !== NOT_READY && why !== LOST && !isDetour) order.failed(node, error.message);
+      else if (![NOT_READY, LOST, FULL].includes(why) && !isDetour) order.failed(node, error.message);
       if (error instanceof ChannelRefused || request.mayRepeat) return null;
       throw new NoAnswer(`${node} holds shard ${shard.name}, and did not answer (${error.message})`);
     }
@@ -217,6 +221,10 @@ interface Round {
   readonly refusals: Map<string, string>;
   /** The holders to which no detour is tried any more. */
   readonly noDetour: Set<string>;
+}
+
+function holderIsFull({ name }: Shard, node: string): Unavailable {
+  return new Unavailable("too-many-streams", `${node} holds shard ${name}, and has no room for another reader`);
 }
 
 function noHolder({ name }: Shard, holders: readonly string[]): Unavailable {
