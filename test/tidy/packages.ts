@@ -110,6 +110,7 @@ export const PACKAGES: Readonly<Record<string, Package>> = {
       "src/storage/message-pack.ts",
       "src/runtime/transport/frames.ts",
       "src/storage/sqlite/write-behind/commit-codec.ts",
+      "test/runtime/transport/frames.test.ts",
     ],
   },
   "pg-protocol": {
