@@ -61,6 +61,7 @@ type AccountSizes = Pick<MemorySizes, "accountBytes" | "reserveBytes"> &
 export class MemoryAccount {
   /** Called with each growth of a claim, and with the negative bytes of each release. */
   onChange: (part: MemoryPart, bytes: number) => void = () => {};
+  onRefusal: () => void = () => {};
   /** Raises the size of the account, for settings that apply whatever the memory limit is. */
   bytesMin: () => number = () => 0;
   readonly #sizes: AccountSizes;
@@ -152,7 +153,10 @@ export class MemoryAccount {
     tryResize(bytes: number): boolean {
       const fits = this.#account.#fits(this.#part, this.bytes, bytes);
       if (fits) this.resize(bytes);
-      else this.#account.#usageOf(this.#part).refusals += 1;
+      else {
+        this.#account.#usageOf(this.#part).refusals += 1;
+        this.#account.onRefusal();
+      }
       return fits;
     }
 

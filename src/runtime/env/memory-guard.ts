@@ -11,6 +11,8 @@ import type { MemoryAccount, MemoryClaim } from "./memory-account.ts";
 const MIB = 2 ** 20;
 /** The process is measured after this many granted bytes. */
 const MEASURE_BYTES = MIB;
+/** A refusal counts like a grant of this size, because the refused work may have loaded its values already. */
+const REFUSAL_BYTES = MIB / 2;
 /** Young garbage is collected whenever the buffers have grown by this part of the limit. V8 wouldn't, because they are outside its heap. */
 const SCAVENGE_SHARE = 1 / 32;
 /** Above this part of the memory limit, all garbage is collected. */
@@ -43,6 +45,8 @@ export interface GuardedProcess {
   scavenge(): void;
   /** Collects all garbage. */
   collect(): void;
+  /** If tight, V8 collects sooner by itself. Only that limits the garbage of work between two checks. */
+  setHeapGrowth(isTight: boolean): void;
 }
 
 export class MemoryGuard {
@@ -69,6 +73,7 @@ export class MemoryGuard {
     account.onChange = (part, bytes) => {
       if (part !== "overhead") this.#note(bytes);
     };
+    account.onRefusal = () => this.#note(REFUSAL_BYTES);
   }
 
   /** Measures the process, and collects if it has grown. To be called regularly, for work that takes no new claims. */
@@ -98,7 +103,9 @@ export class MemoryGuard {
     const usedBytes = this.#measure();
     const bufferBytes = this.#process.bufferBytes();
     this.#leastBufferBytes = Math.min(this.#leastBufferBytes, bufferBytes);
-    if (usedBytes <= COLLECT_SHARE * limitBytes) return false;
+    const isTight = usedBytes > COLLECT_SHARE * limitBytes;
+    this.#process.setHeapGrowth(isTight);
+    if (!isTight) return false;
     const share = Math.min(GROWTH_SHARE.max, Math.max(GROWTH_SHARE.min, GOAL_SHARE - this.#leastBytes / limitBytes));
     return (
       usedBytes > this.#leastBytes + part * share * limitBytes ||

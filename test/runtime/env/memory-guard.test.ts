@@ -9,13 +9,14 @@ const MIB = 2 ** 20;
 function guarded(liveMib: number, { keepsFreedSpace = false, diesYoung = false } = {}) {
   const { env, advance } = makeTestEnv();
   const account = new MemoryAccount({ accountBytes: 52 * MIB, reserveBytes: 0 });
-  const size = { liveMib, garbageMib: 0, peakMib: 0, collections: 0 };
+  const size = { liveMib, garbageMib: 0, peakMib: 0, collections: 0, isTight: false };
+  const setHeapGrowth = (isTight: boolean): void => void Object.assign(size, { isTight });
   const collect = (): void => void Object.assign(size, { garbageMib: 0, collections: size.collections + 1 });
   const usedBytes = (): number => (keepsFreedSpace ? size.peakMib : size.liveMib + size.garbageMib) * MIB;
   const bufferBytes = (): number => size.garbageMib * MIB;
   const scavenge = (): void => void (diesYoung && Object.assign(size, { garbageMib: 0 }));
   const guard = new MemoryGuard(
-    { limitBytes: 256 * MIB, usedBytes, bufferBytes, scavenge, collect },
+    { limitBytes: 256 * MIB, usedBytes, bufferBytes, scavenge, collect, setHeapGrowth },
     account,
     env.timers,
   );
@@ -56,6 +57,25 @@ test("the garbage of work without claims is collected at the next check", () => 
   size.garbageMib = 80;
   guard.check();
   expect(size.garbageMib).toBe(0);
+});
+
+test("the garbage of refused work is collected too", () => {
+  const { account, size } = guarded(100);
+  for (let i = 0; i < 200; i++) {
+    size.garbageMib += 1;
+    size.peakMib = Math.max(size.peakMib, size.liveMib + size.garbageMib);
+    account.claim("requests").tryResize(100 * MIB);
+  }
+  expect(size.peakMib).toBeLessThan(170);
+});
+
+test("V8 collects sooner only while the process is large", () => {
+  const { guard, size } = guarded(170);
+  guard.check();
+  expect(size.isTight).toBe(true);
+  size.liveMib = 100;
+  guard.check();
+  expect(size.isTight).toBe(false);
 });
 
 test("a process that stays too large accepts less work, none if it nears its limit, and all again once it has shrunk", () => {

@@ -7,7 +7,6 @@ import { letHeapDouble } from "./heap-growth.ts";
 /** A buffer that outlives two scavenges needs a full collection, so this is more than one request has in flight. */
 const SCAVENGE_BYTES = 16 * 2 ** 20;
 
-let isLimitRaised = false;
 let sinceBytes = 0;
 
 /** To be called for each large buffer that will soon be garbage. */
@@ -15,7 +14,6 @@ export function noteShortLived(sizeBytes: number): void {
   sinceBytes += sizeBytes;
   if (sinceBytes < SCAVENGE_BYTES) return;
   sinceBytes = 0;
-  if (!isLimitRaised) letHeapDouble();
-  isLimitRaised = true;
+  letHeapDouble();
   scavenge();
 }

@@ -5,6 +5,7 @@ import { processStatusFile } from "../../../platform.ts";
 import type { Env } from "../env.ts";
 import { MemoryGuard } from "../memory-guard.ts";
 import { collectAll, freeBuffersWhileCollecting, scavenge } from "./collector.ts";
+import { setHeapGrowth } from "./heap-growth.ts";
 
 /** Work that holds one claim, such as a backup, can leave about 8 MiB of garbage in this time. */
 const CHECK_MS = 40;
@@ -17,7 +18,11 @@ export function guardProcess({ memory, account, timers }: Pick<Env, "memory" | "
   const usedBytes = statusFile === null ? process.memoryUsage.rss : anonymousBytesReader(statusFile);
   const bufferBytes = (): number => getHeapStatistics().external_memory;
   freeBuffersWhileCollecting();
-  const guard = new MemoryGuard({ limitBytes, usedBytes, bufferBytes, scavenge, collect: collectAll }, account, timers);
+  const guard = new MemoryGuard(
+    { limitBytes, usedBytes, bufferBytes, scavenge, collect: collectAll, setHeapGrowth },
+    account,
+    timers,
+  );
   setInterval(() => guard.check(), CHECK_MS).unref();
 }
 
