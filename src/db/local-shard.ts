@@ -54,7 +54,7 @@ export function openEverywhere(deps: DatabaseDeps, namesUnder: LocalShard["names
   const idempotency = new Idempotency(deps.env.sha256, sizesOf(deps.env));
   const memory = {
     requestMemory,
-    pageReads: new PageReads(deps.env.account),
+    pageReads: new PageReads(deps.env),
     streamMemory: new StreamMemory(deps.env),
   };
   return open({ ...deps, ...memory, namesUnder }, EVERYWHERE, policies, idempotency);

@@ -1,7 +1,8 @@
+import type { Env } from "../runtime/env/env.ts";
 import type { MemoryAccount } from "../runtime/env/memory-account.ts";
 import { hasRoomForBody } from "../runtime/env/responses.ts";
 import { Semaphore } from "../storage/mutex.ts";
-import { NoMemory } from "./request-budget.ts";
+import { NoMemory, READ_QUEUE_MS } from "./request-budget.ts";
 import { PAGE_COPIES } from "./stream-memory.ts";
 
 /** Smaller pages would need too many requests. */
@@ -23,16 +24,32 @@ export interface Gathering {
  *  part of the free memory. A page counts from when it waits for other shards or for its client. */
 export class PageReads {
   readonly #account: MemoryAccount;
+  readonly #clock: Env["clock"];
   readonly #running: Semaphore;
+  /** Requests queue here first, so that few of them are ever ahead of a stream. */
+  readonly #requests: Semaphore;
 
-  constructor(account: MemoryAccount) {
+  constructor({ account, clock }: Pick<Env, "account" | "clock">) {
+    const count = Math.max(2, Math.floor(account.bytesMax / READ_BYTES));
     this.#account = account;
-    this.#running = new Semaphore(Math.max(2, Math.floor(account.bytesMax / READ_BYTES)));
+    this.#clock = clock;
+    this.#running = new Semaphore(count);
+    this.#requests = new Semaphore(count);
   }
 
-  /** @param read must wait for nothing but the store */
-  run<T>(wantedBytes: number, read: (maxBytes: number) => Promise<T>): Promise<T> {
+  /** Waits as long as it takes, because streams take turns and so can't form a long queue.
+   *  @param read must wait for nothing but the store */
+  forStream<T>(wantedBytes: number, read: (maxBytes: number) => Promise<T>): Promise<T> {
     return this.#running.run(() => read(this.pageBytes(wantedBytes)));
+  }
+
+  /** Like `forStream`, but rejects with NoMemory after READ_QUEUE_MS. */
+  forRequest<T>(wantedBytes: number, read: (maxBytes: number) => Promise<T>): Promise<T> {
+    const untilMs = this.#clock.monotonicMs() + READ_QUEUE_MS;
+    return this.#requests.run(() => {
+      if (this.#clock.monotonicMs() > untilMs) throw new NoMemory();
+      return this.forStream(wantedBytes, read);
+    });
   }
 
   gathering(): Gathering {

@@ -9,6 +9,9 @@ import { accountBytesMin, lineWeightMax, requestWeightMax } from "./request-limi
 // A request that is too heavy by itself gets 413. One that doesn't fit beside the others gets 503. It doesn't wait, because
 // requests that each hold a part of the memory could wait for each other.
 
+/** How long a read waits behind reads of large records. Thousands of clients can ask for more than a small node reads in minutes. */
+export const READ_QUEUE_MS = 5_000;
+
 /** The node has no room for a request now. */
 export class NoMemory extends Unavailable {
   constructor() {

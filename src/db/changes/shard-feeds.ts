@@ -223,7 +223,7 @@ async function withShown(
   const { bucket, prefix, ranges, marks } = scope;
   const home = local.plane.state && homeOf(local.plane.state, bucket);
   if (!marks || !home || !isTooLong(position, home.shards)) return position;
-  const { rows, next } = await local.pageReads.run(RECORDS.maxBytes, () =>
+  const { rows, next } = await local.pageReads.forStream(RECORDS.maxBytes, () =>
     scanning(local.replica, ranges).scan({ bucket, prefix, ...RECORDS }),
   );
   if (next !== null) return position;

@@ -89,7 +89,7 @@ export async function conflictsPage(
   const walk = await walkOf(local, caller, filter.bucket, after);
   if (walk === null) return { rows: [], next: null, cursor: undefined };
   const range = { order, ...filter, limit, ...walk.range };
-  const page = await local.pageReads.run(PAGE_BYTES, (maxBytes) =>
+  const page = await local.pageReads.forRequest(PAGE_BYTES, (maxBytes) =>
     conflictsWithin(local, caller.keyRanges("read", range.bucket ?? ""), { ...range, maxBytes }),
   );
   const openedMs = new Map(page.rows.map((row) => [`${row.bucket}/${row.key}`, row.openedMs]));

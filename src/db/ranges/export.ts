@@ -1,6 +1,7 @@
 import type { z } from "zod";
 import type { Shard } from "../../cluster/placement/shard-map.ts";
 import { utf8 } from "../../kernel/bytes.ts";
+import { MAX_CHARACTER } from "../../kernel/max-character.ts";
 import { ProblemError } from "../../kernel/problem-error.ts";
 import type { ScanResult } from "../../replica/api.ts";
 import { scanning } from "../../security/auth/covered-keys.ts";
@@ -92,8 +93,9 @@ async function bucketsToExport(
     if (missing.size > 0) throw shardsMissing(missing, ", or export the other buckets by name");
     return { buckets: [...records.keys()].filter((name) => !owners.destroyed.has(name)), leftOut };
   }
+  // A probe takes no turn. So it starts at the end of the range, where it reads no record.
   const probe = (shard: Shard): Promise<ScanPage> =>
-    router.one(shard, EXPORT_PAGE, context, { bucket, prefix, limit: 1, maxBytes: 1 });
+    router.one(shard, EXPORT_PAGE, context, { bucket, prefix, after: prefix + MAX_CHARACTER, limit: 1, maxBytes: 1 });
   if (hasHomes) await readUnmoved(router, () => fromEach(shardsOfPrefix(router, bucket, prefix), probe));
   return { buckets: [bucket], leftOut: [] };
 }
@@ -152,7 +154,7 @@ export const EXPORT_PAGE: ShardOp<z.infer<typeof rangeSchema>, ScanPage> = {
     caller.mustAnyRecord("read", range.bucket);
     const readable = scanning(local.replica, caller.keyRanges("read", range.bucket));
     await mustBeReadable(local, true);
-    const { rows, next } = await local.pageReads.run(range.maxBytes, (maxBytes) =>
+    const { rows, next } = await local.pageReads.forStream(range.maxBytes, (maxBytes) =>
       readable.scan({ ...range, maxBytes, ...(after !== undefined && { after }) }),
     );
     mustLiveHere(local, range.bucket);

@@ -184,7 +184,7 @@ export const KEY_PAGE: ShardOp<z.infer<typeof pageRequestSchema>, ShardPage> = {
     const late = await meetBound(local, context, bucket);
     await meetSession(local, context, { bucket });
     const readable = scanning(local.replica, context.caller.keyRanges("read", bucket));
-    const scanned = await local.pageReads.run<Page & Partial<FolderPage>>(range.maxBytes, (maxBytes) => {
+    const scanned = await local.pageReads.forRequest<Page & Partial<FolderPage>>(range.maxBytes, (maxBytes) => {
       const from = after === undefined ? { ...range, maxBytes } : { ...range, maxBytes, after };
       return delimiter === "" ? readable.scan(from) : scanFolder(readable, from, delimiter);
     });

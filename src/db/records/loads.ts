@@ -1,8 +1,8 @@
 import type { Row } from "../../../crdt/index.ts";
-import { Unavailable } from "../../replica/api.ts";
 import { CELL_BYTES } from "../../replica/rows/cell-weight.ts";
 import { Semaphore } from "../../storage/mutex.ts";
 import type { LocalShard } from "../local-shard.ts";
+import { NoMemory, READ_QUEUE_MS } from "../request-budget.ts";
 
 // Limits how many records are loaded at once. Each may have megabytes, and pipelines of many clients ask for thousands.
 // A record's size shows only afterwards. So on a small node, the recent records decide: after a large one, only as many
@@ -15,8 +15,6 @@ const COPIES = 2;
 const LARGE_BYTES = 2 ** 18;
 /** After this many small records in a row, a node expects no large one. */
 const SMALL_LOADS = 1_000;
-/** How long a load waits behind large ones. Thousands of clients can ask for more than a small node loads in minutes. */
-export const QUEUE_MS = 5_000;
 
 interface Loaded {
   readonly row: Row;
@@ -25,7 +23,7 @@ interface Loaded {
 const ofShards = new WeakMap<LocalShard["replica"], Semaphore>();
 const ofNodes = new WeakMap<LocalShard["env"]["account"], LargeLoads>();
 
-/** Runs `load` when it is its turn, or resolves with null if it is no longer wanted then. Rejects with Unavailable after QUEUE_MS. */
+/** Runs `load` when it is its turn, or resolves with null if it is no longer wanted then. Rejects with NoMemory after READ_QUEUE_MS. */
 export function inTurn<T extends Loaded>(
   local: LocalShard,
   load: () => Promise<T>,
@@ -37,7 +35,7 @@ export function inTurn<T extends Loaded>(
   const fitting = Math.floor(account.bytesMaxOf("requests") / (COPIES * local.config.limits.rowBytes));
   if (fitting >= LOADS_MAX) return turns.run(loadIfWanted);
   const large = ofNodes.getOrInsertComputed(account, () => new LargeLoads(local.env, Math.max(1, fitting)));
-  const untilMs = clock.monotonicMs() + QUEUE_MS;
+  const untilMs = clock.monotonicMs() + READ_QUEUE_MS;
   return turns.run(() => large.run(loadIfWanted, isWanted, untilMs));
 }
 
@@ -59,8 +57,7 @@ class LargeLoads {
   }
 
   async #runAsLarge<T extends Loaded>(load: () => Promise<T | null>, untilMs: number): Promise<T | null> {
-    if (this.#bytes > 0 && this.#env.clock.monotonicMs() > untilMs)
-      throw new Unavailable("overloaded", "reads of large records wait for this node's memory: retry shortly");
+    if (this.#bytes > 0 && this.#env.clock.monotonicMs() > untilMs) throw new NoMemory();
     const claim = this.#env.account.claim("requests");
     try {
       // A record in memory is loaded without any I/O, so a long queue would otherwise block the event loop.

@@ -65,6 +65,7 @@ export function noteMissing(missing: Map<string, Refusal>, { name }: Shard): (er
 /** While no holder responds, a long call retries after 0.1 s, 0.2 s … 6.4 s, as it does when its own node can't write. */
 const RETRIES = 7;
 const RETRY_MS = 100;
+const RETRIED: readonly string[] = ["no-holder", "catching-up", "store-closed", "moved", "overloaded"];
 
 /** Calls with retries, for operations that have done much work and can't cheaply restart. Resolves with null, having done nothing, once
  *  any bucket has another home than in `state`, which was used to choose the shard. */
@@ -77,8 +78,7 @@ export async function unlessMoved<Result>(
     try {
       return await call();
     } catch (error) {
-      const isUnavailable = ["no-holder", "catching-up", "store-closed", "moved"].includes(asRefusal(error).slug);
-      if (!isUnavailable || attempt === RETRIES) throw error;
+      if (!RETRIED.includes(asRefusal(error).slug) || attempt === RETRIES) throw error;
       if (hasMoved(router, state)) break;
       await sleep(router.everywhere.env.timers, RETRY_MS * 2 ** attempt);
     }

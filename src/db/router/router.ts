@@ -6,6 +6,7 @@ import { nameOfHome } from "../../core/metadata/generations.ts";
 import { isInside } from "../../core/metadata/homes.ts";
 import { present } from "../../kernel/assert.ts";
 import { ProblemError } from "../../kernel/problem-error.ts";
+import { hasRoomOnLinks } from "../../runtime/env/responses.ts";
 import type { Channel, Message } from "../../runtime/transport/channels.ts";
 import { parseBody } from "../../runtime/transport/frames.ts";
 import { LinkError } from "../../runtime/transport/link.ts";
@@ -14,6 +15,7 @@ import { clientAddressOf, urlOf } from "../addresses.ts";
 import type { Context } from "../context.ts";
 import { type LocalShard, openHeld } from "../local-shard.ts";
 import { INTERNAL, problemOf } from "../problems.ts";
+import { NoMemory } from "../request-budget.ts";
 import { LongSessions } from "./long-sessions.ts";
 import { isReplicaRefusal, slugOf, withSender } from "./refusals.ts";
 import type { ShardOp } from "./shard-op.ts";
@@ -221,7 +223,9 @@ export class Router {
         context,
       );
       const { body } = reply;
-      return body instanceof ReadableStream ? { ...reply, body: untilEnd(body, (end) => held.onEnd(end)) } : reply;
+      if (body instanceof ReadableStream) return { ...reply, body: untilEnd(body, (end) => held.onEnd(end)) };
+      if (op.isRead && !hasRoomOnLinks(this.everywhere.env.account, body.length)) throw new NoMemory();
+      return reply;
     } catch (error) {
       const known = problemOf(error);
       const failure = error instanceof Error ? (error.stack ?? error.message) : String(error);

@@ -17,6 +17,15 @@ export function hasRoomForBody(account: MemoryAccount, bytes: number): boolean {
   return fits;
 }
 
+/** The queues of links count as `replication`. They may take this part of the account before replies to other nodes are refused. */
+const LINKS_SHARE = 1 / 2;
+
+/** False if the reply to another node's read should be refused, because the links can't send as fast as replies are made. Other work
+ *  that fills the account doesn't matter here, so that it can't hold up the streams of other nodes. */
+export function hasRoomOnLinks(account: MemoryAccount, bytes: number): boolean {
+  return bytes < LARGE_BODY_BYTES || account.bytesOf("replication") < LINKS_SHARE * account.bytesMax;
+}
+
 const paced = new WeakSet<Response>();
 
 /** Asks the server to read each chunk of the body only when the socket has taken the previous one, and to close the connection as soon as

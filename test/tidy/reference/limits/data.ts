@@ -29,6 +29,7 @@ import * as recordsBatch from "../../../../src/db/records/batch.ts";
 import * as deviceMarks from "../../../../src/db/records/device-marks.ts";
 import * as editNames from "../../../../src/db/records/edits/names.ts";
 import * as logWalk from "../../../../src/db/records/log-walk.ts";
+import * as requestBudget from "../../../../src/db/request-budget.ts";
 import * as requestLimits from "../../../../src/db/request-limits.ts";
 import * as tokensFeeds from "../../../../src/db/tokens/feeds.ts";
 import * as tokensSessions from "../../../../src/db/tokens/sessions.ts";
@@ -90,6 +91,7 @@ memory minus 32 MiB.`,
         "what other work leaves of the node's account",
         "503 `overloaded`; an import waits up to 13 s",
       ],
+      ["time for which a listing waits behind others", seconds(requestBudget.READ_QUEUE_MS), "503 `overloaded`"],
       ["memory of one line of an import", "as much as one request", "`line-too-large`"],
       [
         "memory of a request whose body is still arriving",

@@ -20,8 +20,8 @@ import * as prelude from "../../../../src/api/redis/scripts/prelude.ts";
 import * as scriptsSource from "../../../../src/api/redis/scripts/source.ts";
 import * as transaction from "../../../../src/api/redis/transaction.ts";
 import * as watchedKeys from "../../../../src/api/redis/watched-keys.ts";
-import * as loads from "../../../../src/db/records/loads.ts";
 import * as majorityCreate from "../../../../src/db/records/majority-create.ts";
+import * as requestBudget from "../../../../src/db/request-budget.ts";
 import * as memorySizes from "../../../../src/kernel/memory-sizes.ts";
 import * as grantor from "../../../../src/replica/reservations/grantor.ts";
 import * as keyReservations from "../../../../src/replica/reservations/key-reservations.ts";
@@ -95,7 +95,7 @@ export const REDIS: readonly Section[] = [
       ],
       [
         "time for which a read waits behind reads of large values, on a node with less than 1 GiB",
-        `up to ${seconds(loads.QUEUE_MS)}`,
+        `up to ${seconds(requestBudget.READ_QUEUE_MS)}`,
         "`UNAVAILABLE overloaded`",
       ],
       [
