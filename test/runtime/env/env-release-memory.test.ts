@@ -56,3 +56,20 @@ it("a quiet process shrinks both generations of its heap, and prints nothing", a
   const output = await promisify(execFile)(process.execPath, [...flags, "--eval", script]);
   expect(output).toEqual({ stdout: "shrunk\n", stderr: "" });
 });
+
+it("a small node's full collection returns the freed pages to the system", async () => {
+  const module = new URL("../../../dist/src/runtime/env/real/collector.js", import.meta.url);
+  const script = `
+    import { collectAll, freeMemoryWhileCollecting } from ${JSON.stringify(module)};
+    freeMemoryWhileCollecting();
+    globalThis.texts = Array.from({ length: 1_000 }, (_, n) => JSON.stringify("x".repeat(100_000) + n));
+    collectAll();
+    const before = process.memoryUsage.rss();
+    globalThis.texts = null;
+    collectAll();
+    console.log((before - process.memoryUsage.rss()) / 2 ** 20);`;
+  const flags = ["--max-semi-space-size=4", "--input-type=module"];
+  const { stdout, stderr } = await promisify(execFile)(process.execPath, [...flags, "--eval", script]);
+  expect(stderr).toBe("");
+  expect(Number(stdout)).toBeGreaterThan(80);
+});

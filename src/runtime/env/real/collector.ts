@@ -1,4 +1,4 @@
-import { setFlagsFromString } from "node:v8";
+import { getHeapStatistics, setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
 
 // Starts V8's garbage collector in the calling thread. Node.js has no stable API for that, so this file sets V8's flags.
@@ -19,14 +19,22 @@ export function scavenge(): void {
   collect("minor");
 }
 
-/** Collects the whole heap. That blocks for about a millisecond for each MB that is in use. */
+/** The pages that a collection frees are worth a second one from this size on. */
+const POOLED_BYTES_MAX = 8 * 2 ** 20;
+
+/** Collects the whole heap, and returns its free pages to the system. That blocks for about a millisecond for each MB that is in use. */
 export function collectAll(): void {
+  const heapBytes = (): number => getHeapStatistics().total_physical_size;
+  const before = heapBytes();
   collect("major");
+  if (before - heapBytes() > POOLED_BYTES_MAX) collect("major");
 }
 
-/** V8 otherwise frees dead buffers in a background thread, which may fall far behind on a busy machine. */
-export function freeBuffersWhileCollecting(): void {
+/** V8 otherwise frees dead buffers in a background thread, which may fall far behind on a busy machine. And it keeps the heap's freed
+ *  pages in a pool for many seconds, where buffers can't use them. Without that delay, each full collection begins by emptying the pool. */
+export function freeMemoryWhileCollecting(): void {
   setFlagsFromString("--no-concurrent-array-buffer-sweeping");
+  setFlagsFromString("--memory-pool-timeout=0");
 }
 
 /** After each scavenge, V8 decides whether to start marking the whole heap. The first flag makes it start. The second

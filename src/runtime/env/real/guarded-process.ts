@@ -4,7 +4,7 @@ import { AMPLE_MEMORY_BYTES, MEMORY_BYTES_MIN } from "../../../kernel/memory-siz
 import { processStatusFile } from "../../../platform.ts";
 import type { Env } from "../env.ts";
 import { MemoryGuard } from "../memory-guard.ts";
-import { collectAll, freeBuffersWhileCollecting, scavenge } from "./collector.ts";
+import { collectAll, freeMemoryWhileCollecting, scavenge } from "./collector.ts";
 import { setHeapGrowth } from "./heap-growth.ts";
 
 /** Work that holds one claim, such as a backup, can leave about 8 MiB of garbage in this time. */
@@ -17,7 +17,7 @@ export function guardProcess({ memory, account, timers }: Pick<Env, "memory" | "
   const statusFile = processStatusFile();
   const usedBytes = statusFile === null ? process.memoryUsage.rss : anonymousBytesReader(statusFile);
   const bufferBytes = (): number => getHeapStatistics().external_memory;
-  freeBuffersWhileCollecting();
+  freeMemoryWhileCollecting();
   const guard = new MemoryGuard(
     { limitBytes, usedBytes, bufferBytes, scavenge, collect: collectAll, setHeapGrowth },
     account,
