@@ -11,8 +11,7 @@ import { SMALL_BYTES } from "./room.ts";
 
 /** The connections may always hold this much, so that they make progress when other parts fill the account. */
 const GRANTED_BYTES = 2 * 2 ** 20;
-/** A connection whose command waits for room has read its first piece, and its stream reads ahead. One may wait for each so many bytes
- *  of the account, which is about three times that. */
+/** A connection whose command waits for room has read its first pieces. One may wait for each so many bytes of the account. */
 export const ACCOUNT_BYTES_PER_WAITER: number = 2 ** 19;
 /** Time is counted in ticks of a timer, so that a blocked event loop makes no client seem slow. */
 const TICK_MS = 250;

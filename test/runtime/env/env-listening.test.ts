@@ -79,3 +79,26 @@ test("a process that is larger than its plan refuses further connections, and se
   overhead.resize(1);
   expect(await ask(first)).toMatch(/served$/);
 });
+
+test("a paused Redis connection reads nothing ahead, and gets all bytes after it has resumed", async () => {
+  const SENT_BYTES = 2 ** 20;
+  const { network } = makeRealEnv({ log: silentLog });
+  const { promise: paused, resolve } = Promise.withResolvers<Stream>();
+  let receivedBytes = 0;
+  const pauseOnce = (stream: Stream): void => {
+    const onData = (bytes: Uint8Array): void => {
+      if (receivedBytes === 0) stream.pause(true);
+      receivedBytes += bytes.length;
+      resolve(stream);
+    };
+    stream.open({ onData, onClose() {} });
+  };
+  const listener = await network.listen(ANY_PORT, pauseOnce, "redis");
+  onTestFinished(() => listener.close());
+  connect(listener.local).end(Buffer.alloc(SENT_BYTES)).resume();
+  const stream = await paused;
+  for (let turns = 0; turns < 20; turns++) await nextTurn();
+  expect(listener.traffic?.().receivedBytes).toBe(receivedBytes);
+  stream.pause(false);
+  await expect.poll(() => receivedBytes).toBe(SENT_BYTES);
+});

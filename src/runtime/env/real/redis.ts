@@ -1,9 +1,10 @@
-import { createServer, type Server } from "node:net";
+import { createServer, type Server, type Socket } from "node:net";
 import { createServer as createSecureServer, type SecureContextOptions } from "node:tls";
 import type { Listener, Log, Stream } from "../env.ts";
 import { detectTls } from "./https.ts";
 import type { Binding } from "./listening.ts";
 import { wasReset } from "./node-types.ts";
+import { readIntoSharedBuffer } from "./shared-read-buffer.ts";
 import { HANDSHAKE_MS, listenWith, RealStream, type TakeSocket, TCP } from "./streams.ts";
 import type { Certificates } from "./tls.ts";
 
@@ -20,8 +21,20 @@ export function listenRedis(
 ): Promise<Listener> {
   const serverFor = (take: TakeSocket): Server =>
     certificates ? makeSecureServer(certificates, take) : createServer(HALF_OPEN, take);
-  const take: TakeSocket = (socket) => (wasReset(socket) ? socket.destroy() : onStream(new RealStream(socket)));
+  const take: TakeSocket = (socket) => (wasReset(socket) ? socket.destroy() : onStream(new ClientStream(socket)));
   return listenWith(serverFor, take, binding, log);
+}
+
+/** Reads nothing while it is paused. No account would count those bytes, and thousands of connections may be paused. */
+class ClientStream extends RealStream {
+  protected override listen(socket: Socket, onChunk: (chunk: Buffer) => void): void {
+    const isShared = readIntoSharedBuffer(socket, (chunk) => {
+      onChunk(chunk);
+      return !socket.isPaused();
+    });
+    if (isShared) socket.resume();
+    else super.listen(socket, onChunk);
+  }
 }
 
 function makeSecureServer(certificates: Certificates, take: TakeSocket): Server {

@@ -20,15 +20,28 @@ interface SocketInternals {
  *  can't do it.
  *  @param onChunk returns false to stop reading until `resume` */
 export function withSharedReadBuffer(accepted: Socket, onChunk: (chunk: Buffer) => boolean): Socket | null {
-  const callback = (sizeBytes: number): boolean => {
+  if (!maySwitch(accepted)) return null;
+  return (accepted instanceof TLSSocket ? patch : replace)(accepted, copying(onChunk));
+}
+
+/** Like `withSharedReadBuffer`, but keeps the socket. Its `pause` then stops the reading at once, whereas Node's own sockets read up to
+ *  two more chunks. Returns false, and changes nothing, if it can't be done. */
+export function readIntoSharedBuffer(socket: Socket, onChunk: (chunk: Buffer) => boolean): boolean {
+  return maySwitch(socket) && patch(socket, copying(onChunk)) !== null;
+}
+
+/** Bytes that the socket has already read would be lost. */
+function maySwitch(socket: Socket): boolean {
+  const { _handle: handle } = socket as unknown as SocketInternals;
+  return typeof handle?.useUserBuffer === "function" && socket.readableLength === 0;
+}
+
+function copying(onChunk: (chunk: Buffer) => boolean): OnRead {
+  return (sizeBytes) => {
     const chunk = Buffer.allocUnsafe(sizeBytes);
     buffer.copy(chunk, 0, 0, sizeBytes);
     return onChunk(chunk);
   };
-  const internals = accepted as unknown as SocketInternals;
-  // Bytes that the socket has already read would be lost.
-  if (typeof internals._handle?.useUserBuffer !== "function" || accepted.readableLength > 0) return null;
-  return accepted instanceof TLSSocket ? patch(accepted, callback) : replace(accepted, callback);
 }
 
 /** Drops all that the socket receives from now on, without taking memory for it. A parser on the socket gets no further bytes. */

@@ -183,10 +183,14 @@ export class RealStream implements Stream {
     assert(this.#handlers === undefined, "a stream is opened once");
     this.#handlers = handlers;
     // No data flows before there is a `data` listener. An error that occurred before `open` is reported now.
-    this.#socket.on("data", (bytes) => {
-      if (this.#reason === undefined) handlers.onData(plainBytes(bytes as Buffer));
+    this.listen(this.#socket, (chunk) => {
+      if (this.#reason === undefined) handlers.onData(plainBytes(chunk));
     });
     if (this.#socket.closed) setImmediate(() => this.#notifyClose());
+  }
+
+  protected listen(socket: Socket, onChunk: (chunk: Buffer) => void): void {
+    socket.on("data", onChunk);
   }
 
   write(bytes: Uint8Array): void {
