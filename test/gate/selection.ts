@@ -1,8 +1,16 @@
-// The files of test/e2e that the gate, `.ci/run`, runs. Two cores can't run them all in 25 minutes, so `.ci/run --all` runs the rest.
-// The gate runs every test file outside test/e2e. A name below is a path in test/e2e, without `.test.ts`.
+// The test files that the gate, `.ci/run`, runs. Two cores can't run them all in 25 minutes, so `.ci/run --all` runs the rest.
 
-/** Each subject has its cheap files here. None needs another system's client, because `.ci/run` installs those only for `--all`.
- *  Before you add a file, look up its cost in test/cpu-times.tsv. */
+/** Outside test/e2e, the gate runs each file that costs less than this in test/cpu-times.tsv, or isn't listed there yet. */
+export const COSTLY_SECONDS = 7;
+
+/** These run whatever they cost: they search widely, or guard the rules for all code. */
+export const AT_ANY_COST: readonly string[] = [
+  "test/sim/{seeds,seeds-2,serial-order/serial-order,duplicates/duplicates}.test.ts",
+  "test/{api/http,crdt,fuzz,mutants,storage,tidy}/**",
+];
+
+/** Paths in test/e2e, without `.test.ts`. Each subject has its cheap files here. None needs another system's client, because `.ci/run`
+ *  installs those only for `--all`. Before you add a file, look up its cost in test/cpu-times.tsv. */
 const BY_SUBJECT: Readonly<Record<string, readonly string[]>> = {
   "crashes and disks": ["node-kill", "raft-kill", "store-kill", "damage", "faults-full"],
   "replication under faults": ["ledger", "ledger-judge", "history", "faults-clock"],
