@@ -2,7 +2,7 @@ import type { Env } from "../runtime/env/env.ts";
 import type { MemoryAccount } from "../runtime/env/memory-account.ts";
 import { hasRoomForBody } from "../runtime/env/responses.ts";
 import { Semaphore } from "../storage/mutex.ts";
-import { NoMemory, READ_QUEUE_MS } from "./request-budget.ts";
+import { NoMemory, queueTooLong, READ_QUEUE_MS } from "./request-budget.ts";
 import { PAGE_COPIES } from "./stream-memory.ts";
 
 /** Smaller pages would need too many requests. */
@@ -43,11 +43,11 @@ export class PageReads {
     return this.#running.run(() => read(this.pageBytes(wantedBytes)));
   }
 
-  /** Like `forStream`, but rejects with NoMemory after READ_QUEUE_MS. */
+  /** Like `forStream`, but rejects with Unavailable after READ_QUEUE_MS. */
   forRequest<T>(wantedBytes: number, read: (maxBytes: number) => Promise<T>): Promise<T> {
     const untilMs = this.#clock.monotonicMs() + READ_QUEUE_MS;
     return this.#requests.run(() => {
-      if (this.#clock.monotonicMs() > untilMs) throw new NoMemory();
+      if (this.#clock.monotonicMs() > untilMs) throw queueTooLong();
       return this.forStream(wantedBytes, read);
     });
   }

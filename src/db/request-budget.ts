@@ -12,6 +12,11 @@ import { accountBytesMin, lineWeightMax, requestWeightMax } from "./request-limi
 /** How long a read waits behind reads of large records. Thousands of clients can ask for more than a small node reads in minutes. */
 export const READ_QUEUE_MS = 5_000;
 
+/** What a request holds while it waits for the store or for another node. Measured with exports and listings of a home. */
+export const RUNNING_BYTES: number = 32 * 2 ** 10;
+/** So many requests may always run. They aren't counted, which also keeps the account off the path of small requests. */
+export const GRANTED_REQUESTS = 256;
+
 /** The node has no room for a request now. */
 export class NoMemory extends Unavailable {
   constructor() {
@@ -19,17 +24,39 @@ export class NoMemory extends Unavailable {
   }
 }
 
+/** A read has waited for READ_QUEUE_MS. It is no NoMemory, after which callers wait for room and try again. */
+export function queueTooLong(): Unavailable {
+  return new Unavailable("overloaded", "reads of large records wait for this node's memory: retry shortly");
+}
+
 /** Makes the budgets of a node's requests. */
 export class RequestMemory {
   readonly #config: { readonly limits: Limits };
   readonly #sizes: MemorySizes;
   readonly #account: MemoryAccount;
+  readonly #runningClaim: MemoryClaim;
+  #running = 0;
 
   constructor(config: { readonly limits: Limits }, sizes: MemorySizes, account: MemoryAccount) {
     this.#config = config;
     this.#sizes = sizes;
     this.#account = account;
+    this.#runningClaim = account.claim("requests");
     account.bytesMin = () => accountBytesMin(config.limits);
+  }
+
+  /** Counts a running request until `leave`, or throws NoMemory. The limit of connections doesn't bound such requests, because they
+   *  run on after their clients have left. */
+  enter(): void {
+    const counted = this.#running + 1 - GRANTED_REQUESTS;
+    if (counted > 0 && !this.#runningClaim.tryResize(counted * RUNNING_BYTES)) throw new NoMemory();
+    this.#running += 1;
+  }
+
+  leave(): void {
+    this.#running -= 1;
+    const counted = this.#running - GRANTED_REQUESTS;
+    if (counted >= 0) this.#runningClaim.resize(counted * RUNNING_BYTES);
   }
 
   /** The caller must release the budget. */

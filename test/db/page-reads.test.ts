@@ -1,6 +1,6 @@
 import { describe, expect, it, onTestFinished, vi } from "vitest";
 import { PageReads } from "../../src/db/page-reads.ts";
-import { NoMemory, READ_QUEUE_MS } from "../../src/db/request-budget.ts";
+import { queueTooLong, READ_QUEUE_MS } from "../../src/db/request-budget.ts";
 import { Router } from "../../src/db/router/router.ts";
 import { present } from "../../src/kernel/assert.ts";
 import { MemoryAccount } from "../../src/runtime/env/memory-account.ts";
@@ -47,7 +47,7 @@ describe("the queue of page reads", () => {
     await endRunning();
     await endRunning();
     expect(await stream).toBe("stream");
-    expect((await requests).slice(2)).toEqual(Array(98).fill({ status: "rejected", reason: new NoMemory() }));
+    expect((await requests).slice(2)).toEqual(Array(98).fill({ status: "rejected", reason: queueTooLong() }));
     expect(begun).toEqual(["request", "request", "stream"]);
   });
 });

@@ -30,6 +30,7 @@ import { clientLimits } from "../listener/limits.ts";
 import { clientOriginOf } from "../listener/proxies.ts";
 import { conditionalAnswer, conditionalResponse } from "../listener/read-conditions.ts";
 import { type HttpRequest, openBufferedCall, openCall, percentDecode } from "../listener/request.ts";
+import { whileRunning } from "../listener/running-requests.ts";
 import { scrape } from "../metrics/metrics.ts";
 import { METRICS_ELSEWHERE, routesElsewhere, withHints } from "./aliases.ts";
 import { Forwarding } from "./forward/forwarding.ts";
@@ -180,7 +181,8 @@ function requestIds(rng: Env["rng"]): () => string {
 }
 
 function handleKeys(api: Api, handlers: Handlers, call: HttpRequest, isOps: boolean): Promise<BufferedResponse> {
-  return readsBySets(call) ? readKeys(api, call, KV, () => handlers.onKeys(call, isOps)) : handlers.onKeys(call, isOps);
+  const handle = (): Promise<BufferedResponse> => handlers.onKeys(call, isOps);
+  return whileRunning(api.requestMemory, call, readsBySets(call) ? () => readKeys(api, call, KV, handle) : handle);
 }
 
 /** These requests take the same code path whether their connection delivers the body buffered or as a stream. */
@@ -228,6 +230,8 @@ function routeTable(api: Api, routes: readonly Route[]): Table {
   });
   for (const route of routes) {
     if (isUnder(KV, route.path)) continue;
+    // The other routes serve operators, who need them most while the node is overloaded.
+    const isForRecords = /^(?:read|write|resolve)\b/.test(route.right);
     table.on(route.method.toUpperCase(), honoPath(route.path), async (c) => {
       c.env.route = route.path;
       const right = route.explainsWait && api.access.whyUndecided !== undefined ? "open" : route.right;
@@ -246,7 +250,8 @@ function routeTable(api: Api, routes: readonly Route[]): Table {
       const named = c.req.param("id") ?? c.req.param("bucket");
       const name = (): string => (named === undefined ? "" : percentDecode(named, "bad-path"));
       route.authorize?.(c.env.call, name());
-      const handle = () => route.handle(c.env.call, name());
+      const run = () => route.handle(c.env.call, name());
+      const handle = isForRecords ? () => whileRunning(api.requestMemory, c.env.call, run) : run;
       const handled = route.path === "/v1/batch" ? api.setWrites.aroundBatch(c.env.call, handle) : handle();
       const { caller } = c.env.call;
       const response = caller.meter ? whileCounted(caller, handled) : handled;

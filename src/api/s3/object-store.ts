@@ -6,6 +6,7 @@ import type { Gateway } from "../gateway/gateway.ts";
 import { openPort } from "../listener/gateway-port.ts";
 import { mustNameThisNode } from "../listener/host-guard.ts";
 import type { HttpRequest } from "../listener/request.ts";
+import { whileRunning } from "../listener/running-requests.ts";
 import { LifecycleWorker } from "./lifecycle/worker.ts";
 import { admit, denied } from "./operations/authentication.ts";
 import { createBucket } from "./operations/bucket-settings.ts";
@@ -58,9 +59,13 @@ export class ObjectStore implements Gateway {
     const port = await openPort(this.#parts, bind, {
       name: "s3",
       answer: async (call, parts) => {
-        call.budget = this.#parts.db.router.everywhere.requestMemory.forRequest();
+        const { requestMemory } = this.#parts.db.router.everywhere;
+        call.budget = requestMemory.forRequest();
         try {
-          return withId(await this.#handle(requestOf(call, parts, domains)), call);
+          return withId(
+            await whileRunning(requestMemory, call, () => this.#handle(requestOf(call, parts, domains))),
+            call,
+          );
         } finally {
           call.budget.release();
         }

@@ -1,7 +1,6 @@
-import type { z } from "zod";
+import { z } from "zod";
 import type { Shard } from "../../cluster/placement/shard-map.ts";
 import { utf8 } from "../../kernel/bytes.ts";
-import { MAX_CHARACTER } from "../../kernel/max-character.ts";
 import { ProblemError } from "../../kernel/problem-error.ts";
 import type { ScanResult } from "../../replica/api.ts";
 import { scanning } from "../../security/auth/covered-keys.ts";
@@ -93,9 +92,8 @@ async function bucketsToExport(
     if (missing.size > 0) throw shardsMissing(missing, ", or export the other buckets by name");
     return { buckets: [...records.keys()].filter((name) => !owners.destroyed.has(name)), leftOut };
   }
-  // A probe takes no turn. So it starts at the end of the range, where it reads no record.
   const probe = (shard: Shard): Promise<ScanPage> =>
-    router.one(shard, EXPORT_PAGE, context, { bucket, prefix, after: prefix + MAX_CHARACTER, limit: 1, maxBytes: 1 });
+    router.one(shard, EXPORT_PAGE, context, { bucket, prefix, limit: 1, maxBytes: 1, isProbe: true });
   if (hasHomes) await readUnmoved(router, () => fromEach(shardsOfPrefix(router, bucket, prefix), probe));
   return { buckets: [bucket], leftOut: [] };
 }
@@ -146,17 +144,19 @@ async function* pagesOf(
 
 // ---- at one shard
 
-export const EXPORT_PAGE: ShardOp<z.infer<typeof rangeSchema>, ScanPage> = {
+/** A probe only asks whether the shard can be exported. It takes no turn at its caller, so it must read nothing. */
+const pageRequestSchema = rangeSchema.extend({ isProbe: z.boolean().optional() });
+
+export const EXPORT_PAGE: ShardOp<z.infer<typeof pageRequestSchema>, ScanPage> = {
   name: "export-page",
   isRead: true,
-  codec: jsonCodec(asIs(rangeSchema), asIs<ScanPage>(stretchSchema)),
-  async run(local, { caller }, { after, ...range }) {
+  codec: jsonCodec(asIs(pageRequestSchema), asIs<ScanPage>(stretchSchema)),
+  async run(local, { caller }, { after, isProbe, ...range }) {
     caller.mustAnyRecord("read", range.bucket);
     const readable = scanning(local.replica, caller.keyRanges("read", range.bucket));
     await mustBeReadable(local, true);
-    const { rows, next } = await local.pageReads.forStream(range.maxBytes, (maxBytes) =>
-      readable.scan({ ...range, maxBytes, ...(after !== undefined && { after }) }),
-    );
+    const read = (maxBytes: number) => readable.scan({ ...range, maxBytes, ...(after !== undefined && { after }) });
+    const { rows, next } = isProbe ? { rows: [], next: null } : await local.pageReads.forStream(range.maxBytes, read);
     mustLiveHere(local, range.bucket);
     const entries: Entry[] = [];
     const form = caller.may("read", range.bucket) ? asStored : forReaders;

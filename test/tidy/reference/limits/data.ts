@@ -91,6 +91,11 @@ memory minus 32 MiB.`,
         "what other work leaves of the node's account",
         "503 `overloaded`; an import waits up to 13 s",
       ],
+      [
+        "requests for records that run at a node",
+        `${count(requestBudget.GRANTED_REQUESTS)}, and one more for each ${bytes(requestBudget.RUNNING_BYTES)} that are free in the account`,
+        "503 `overloaded`",
+      ],
       ["time for which a listing waits behind others", seconds(requestBudget.READ_QUEUE_MS), "503 `overloaded`"],
       ["memory of one line of an import", "as much as one request", "`line-too-large`"],
       [
