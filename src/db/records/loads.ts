@@ -2,7 +2,7 @@ import type { Row } from "../../../crdt/index.ts";
 import { CELL_BYTES } from "../../replica/rows/cell-weight.ts";
 import { Semaphore } from "../../storage/mutex.ts";
 import type { LocalShard } from "../local-shard.ts";
-import { NoMemory, READ_QUEUE_MS } from "../request-budget.ts";
+import { queueTooLong, READ_QUEUE_MS } from "../request-budget.ts";
 
 // Limits how many records are loaded at once. Each may have megabytes, and pipelines of many clients ask for thousands.
 // A record's size shows only afterwards. So on a small node, the recent records decide: after a large one, only as many
@@ -12,7 +12,10 @@ import { NoMemory, READ_QUEUE_MS } from "../request-budget.ts";
 const LOADS_MAX = 32;
 /** A record exists as it was stored, and decoded. */
 const COPIES = 2;
-const LARGE_BYTES = 2 ** 18;
+/** Thousands of clients may each read a cached record in one turn of the event loop. Above this size, that would take seconds. */
+const LARGE_BYTES = 2 ** 15;
+/** What a load and its caller hold while they wait for their turn. */
+const WAITING_BYTES = 3 * 2 ** 10;
 /** After this many small records in a row, a node expects no large one. */
 const SMALL_LOADS = 1_000;
 
@@ -23,7 +26,7 @@ interface Loaded {
 const ofShards = new WeakMap<LocalShard["replica"], Semaphore>();
 const ofNodes = new WeakMap<LocalShard["env"]["account"], LargeLoads>();
 
-/** Runs `load` when it is its turn, or resolves with null if it is no longer wanted then. Rejects with NoMemory after READ_QUEUE_MS. */
+/** Runs `load` when it is its turn, or resolves with null if it is no longer wanted then. Rejects with Unavailable after READ_QUEUE_MS. */
 export function inTurn<T extends Loaded>(
   local: LocalShard,
   load: () => Promise<T>,
@@ -36,7 +39,12 @@ export function inTurn<T extends Loaded>(
   if (fitting >= LOADS_MAX) return turns.run(loadIfWanted);
   const large = ofNodes.getOrInsertComputed(account, () => new LargeLoads(local.env, Math.max(1, fitting)));
   const untilMs = clock.monotonicMs() + READ_QUEUE_MS;
-  return turns.run(() => large.run(loadIfWanted, isWanted, untilMs));
+  const waiting = account.claim("requests");
+  waiting.resize(WAITING_BYTES);
+  return turns.run(() => {
+    waiting.release();
+    return large.run(loadIfWanted, isWanted, untilMs);
+  });
 }
 
 class LargeLoads {
@@ -57,7 +65,7 @@ class LargeLoads {
   }
 
   async #runAsLarge<T extends Loaded>(load: () => Promise<T | null>, untilMs: number): Promise<T | null> {
-    if (this.#bytes > 0 && this.#env.clock.monotonicMs() > untilMs) throw new NoMemory();
+    if (this.#bytes > 0 && this.#env.clock.monotonicMs() > untilMs) throw queueTooLong();
     const claim = this.#env.account.claim("requests");
     try {
       // A record in memory is loaded without any I/O, so a long queue would otherwise block the event loop.
