@@ -27,11 +27,11 @@ const BUFFER_EXTRA_SHARE = 1 / 32;
 /** A full collection follows if a scavenge leaves more than this part of the growth. */
 const LEFT_SHARE = 3 / 4;
 /** Above this part, the excess is overhead. The rest is for the program's files, and for the SQL process. */
-const EXCESS_SHARE = 0.72;
+const EXCESS_SHARE = 0.68;
 /** The allocator may keep freed memory for reuse, which looks like overhead. So half of the account stays usable. */
 const OVERHEAD_SHARE = 1 / 2;
 /** Above this part of the limit, that half shrinks too, twice as fast as the process grows. */
-const CRITICAL_SHARE = 0.8;
+const CRITICAL_SHARE = 0.76;
 /** Background threads return the freed pages of the heap shortly after a collection. */
 const SETTLE_MS = 100;
 
@@ -124,21 +124,27 @@ export class MemoryGuard {
     this.#releasedBytes = 0;
     this.#leastBytes = this.#process.usedBytes();
     this.#leastBufferBytes = this.#process.bufferBytes();
+    // Not only at the timer: an overloaded node can admit thousands of requests in one turn of its event loop.
+    if (this.#overheadBytes > this.#overhead.bytes) this.#overhead.resize(this.#overheadBytes);
     this.#timer ??= this.#timers.after(SETTLE_MS, () => this.#chargeOverhead());
+  }
+
+  get #overheadBytes(): number {
+    const { limitBytes } = this.#process;
+    const { bytesMax } = this.#account;
+    const above = (share: number): number => Math.max(0, Math.ceil(this.#leastBytes - share * limitBytes));
+    const excess = Math.min(above(EXCESS_SHARE), Math.floor(OVERHEAD_SHARE * bytesMax));
+    return Math.min(excess + 2 * above(CRITICAL_SHARE), bytesMax);
   }
 
   #chargeOverhead(): void {
     this.#timer = null;
     const { limitBytes } = this.#process;
-    const { bytesMax } = this.#account;
     this.#measure();
-    const above = (share: number): number => Math.max(0, Math.ceil(this.#leastBytes - share * limitBytes));
-    const excess = above(EXCESS_SHARE);
-    const overhead = Math.min(excess, Math.floor(OVERHEAD_SHARE * bytesMax)) + 2 * above(CRITICAL_SHARE);
-    this.#overhead.resize(Math.min(overhead, bytesMax));
+    this.#overhead.resize(this.#overheadBytes);
     const wasBusy = this.#isBusy;
     this.#isBusy = false;
-    if (excess === 0) return;
+    if (this.#overhead.bytes === 0) return;
     // Work that has ended since may have left garbage, and no further work may come to start a collection.
     if (!wasBusy && (this.#releasedBytes > GROWTH_SHARE.min * limitBytes || this.#hasGrown(1))) this.#collect();
     this.#timer ??= this.#timers.after(SETTLE_MS, () => this.#chargeOverhead());

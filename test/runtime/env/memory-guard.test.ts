@@ -79,15 +79,15 @@ test("V8 collects sooner only while the process is large", () => {
 });
 
 test("a process that stays too large accepts less work, none if it nears its limit, and all again once it has shrunk", () => {
-  const { account, size, serve, advance } = guarded(200);
+  const { account, size, serve, advance } = guarded(190);
   serve(1);
   advance(1_000);
-  expect(account.freeBytes("requests") / MIB).toBeCloseTo(36.3, 1);
-  // The excess takes at most half of the account. The 10.2 MiB above the critical size count twice more.
-  size.liveMib = 215;
+  expect(account.freeBytes("requests") / MIB).toBeCloseTo(36.1, 1);
+  // The excess takes at most half of the account. The 10.4 MiB above the critical size count twice more.
+  size.liveMib = 205;
   advance(1_000);
-  expect(account.freeBytes("requests") / MIB).toBeCloseTo(26 - 2 * 10.2, 1);
-  size.liveMib = 225;
+  expect(account.freeBytes("requests") / MIB).toBeCloseTo(26 - 2 * 10.44, 1);
+  size.liveMib = 215;
   advance(1_000);
   expect(account.freeBytes("requests")).toBe(0);
   size.liveMib = 100;
@@ -113,4 +113,10 @@ test("a process with room below its goal collects less often", () => {
   serve(100);
   expect(size.peakMib).toBeLessThan(200);
   expect(size.collections).toBeLessThan(12);
+});
+
+test("a process that a collection leaves too large accepts less work within the same turn", () => {
+  const { account, serve } = guarded(225);
+  serve(1);
+  expect(account.freeBytes("requests")).toBe(0);
 });
