@@ -22,11 +22,11 @@ export function scavenge(): void {
 /** The pages that a collection frees are worth a second one from this size on. */
 const POOLED_BYTES_MAX = 8 * 2 ** 20;
 
-/** Collects the whole heap, and returns its free pages to the system. That blocks for about a millisecond for each MB that is in use. */
+/** Collects and compacts the whole heap, and returns its free pages to the system. That blocks for about a millisecond for each MB that is in use. */
 export function collectAll(): void {
   const heapBytes = (): number => getHeapStatistics().total_physical_size;
   const before = heapBytes();
-  collect("major");
+  withFlags(["optimize-for-size"], () => collect("major"));
   if (before - heapBytes() > POOLED_BYTES_MAX) collect("major");
 }
 
@@ -44,9 +44,13 @@ const SHRINK_FLAGS = ["stress-incremental-marking", "optimize-for-size"];
 /** Starts a collection that shrinks the heap, and returns before it ends. V8 marks in small steps and in background
  *  threads. A full `gc()` would block for all of that work, and would keep most free pages. */
 export function startShrinking(): void {
+  withFlags(SHRINK_FLAGS, scavenge);
+}
+
+function withFlags(wanted: readonly string[], run: () => void): void {
   const given = process.execArgv.map((flag) => flag.replaceAll("_", "-"));
-  const flags = SHRINK_FLAGS.filter((flag) => !given.includes(`--${flag}`));
+  const flags = wanted.filter((flag) => !given.includes(`--${flag}`));
   for (const flag of flags) setFlagsFromString(`--${flag}`);
-  scavenge();
+  run();
   for (const flag of flags) setFlagsFromString(`--no-${flag}`);
 }
