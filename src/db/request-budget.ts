@@ -15,7 +15,7 @@ export const READ_QUEUE_MS = 5_000;
 /** What a request holds while it waits for the store or for another node. Measured with exports and listings of a home. */
 export const RUNNING_BYTES: number = 32 * 2 ** 10;
 /** So many requests may always run. They aren't counted, which also keeps the account off the path of small requests. */
-export const GRANTED_REQUESTS = 256;
+export const GRANTED_REQUESTS = 128;
 
 /** The node has no room for a request now. */
 export class NoMemory extends Unavailable {

@@ -94,6 +94,9 @@ export interface MemorySizes {
   readonly accountBytes: number;
   /** Room for small requests beyond the account. */
   readonly reserveBytes: number;
+  /** What requests in progress cause besides their claims, as a part of those: connections, queues, and writes on their way to
+   *  the disk. With ample memory, the heap has room for that. */
+  readonly briefMargin: number;
   /** Room for lasting claims beyond the account. With ample memory, buffers outside the heap take nothing from the heap, so
    *  streams may fill two thirds of it. */
   readonly lastingExtraBytes: number;
@@ -171,6 +174,7 @@ export function memorySizes(limitBytes: number, heapLimitBytes: number): MemoryS
     // The heaviest request must fit together with its body.
     accountBytes: Math.floor(1.5 * requestWeight),
     reserveBytes: scaled(16),
+    briefMargin: isAmple ? 0 : 1 / 2,
     lastingExtraBytes: isAmple ? Math.max(0, ofHeap(2 / 3) - requestWeight) : 0,
     requestWeight,
     lineWeight: requestWeight,

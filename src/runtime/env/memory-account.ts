@@ -6,7 +6,8 @@ import type { MemorySizes } from "../../kernel/memory-sizes.ts";
 // A part's kind decides what happens when the account is full:
 //
 // - `brief` work ends by itself. It may fill the account, and is then refused or waits. Small claims have a reserve
-//   beyond that, so that large requests can't keep out small ones.
+//   beyond that, so that large requests can't keep out small ones. On a small node, brief work also takes a margin from
+//   the room of others. So one request may take the whole account, but many large ones together may not.
 // - `lasting` claims stay as long as a client likes. Together they get only a share, so that requests still fit.
 // - `essential` work is never refused, and never waits. It sizes each step by `stepBytes`, and takes at least one record.
 
@@ -56,7 +57,7 @@ export interface MemoryClaim {
 }
 
 type AccountSizes = Pick<MemorySizes, "accountBytes" | "reserveBytes"> &
-  Partial<Pick<MemorySizes, "lastingExtraBytes">>;
+  Partial<Pick<MemorySizes, "lastingExtraBytes" | "briefMargin">>;
 
 export class MemoryAccount {
   /** Called with each growth of a claim, and with the negative bytes of each release. */
@@ -72,6 +73,7 @@ export class MemoryAccount {
   readonly #waiting = new Set<() => void>();
   #bytes = 0;
   #lastingBytes = 0;
+  #briefBytes = 0;
 
   constructor(sizes: AccountSizes) {
     this.#sizes = sizes;
@@ -91,8 +93,8 @@ export class MemoryAccount {
 
   /** How much more this part may take now. Negative if the account is overdrawn. */
   freeBytes(part: MemoryPart): number {
-    const { lastingExtraBytes = 0 } = this.#sizes;
-    const free = this.bytesMax - this.#bytes;
+    const { lastingExtraBytes = 0, briefMargin = 0 } = this.#sizes;
+    const free = this.bytesMax - this.#bytes - Math.floor(briefMargin * this.#briefBytes);
     if (MEMORY_PARTS[part] !== "lasting") return free + Math.min(lastingExtraBytes, this.#lastingBytes);
     return Math.min(free + lastingExtraBytes, this.bytesMaxOf(part) - this.#lastingBytes);
   }
@@ -123,14 +125,18 @@ export class MemoryAccount {
   #fits(part: MemoryPart, from: number, to: number): boolean {
     const kind = MEMORY_PARTS[part];
     if (to <= from || kind === "essential") return true;
-    const reserve = kind === "brief" && to <= SMALL_CLAIM_BYTES ? this.#sizes.reserveBytes : 0;
-    return to - from <= this.freeBytes(part) + reserve;
+    const { reserveBytes, briefMargin = 0 } = this.#sizes;
+    const free = this.freeBytes(part);
+    if (kind === "lasting") return to - from <= free;
+    const extra = to <= SMALL_CLAIM_BYTES ? reserveBytes + briefMargin * this.#briefBytes : briefMargin * from;
+    return to - from <= free + extra;
   }
 
   #add(part: MemoryPart, bytes: number): void {
     this.#usageOf(part).bytes += bytes;
     this.#bytes += bytes;
     if (MEMORY_PARTS[part] === "lasting") this.#lastingBytes += bytes;
+    else if (MEMORY_PARTS[part] === "brief") this.#briefBytes += bytes;
     this.onChange(part, bytes);
     if (bytes < 0) for (const retry of this.#waiting) retry();
   }

@@ -53,3 +53,13 @@ test("lasting claims fill their extra memory before they take any from requests"
   expect([streams.tryResize(31 * MIB), streams.tryResize(30 * MIB)]).toEqual([false, true]);
   expect(account.freeBytes("requests") / MIB).toBe(10);
 });
+
+test("with a margin, one large request may fill the account, but many may not, and small ones still fit", () => {
+  const account = new MemoryAccount({ accountBytes: 30 * MIB, reserveBytes: 0, briefMargin: 1 / 2 });
+  const alone = account.claim("requests");
+  expect([alone.tryResize(10 * MIB), alone.tryResize(30 * MIB)]).toEqual([true, true]);
+  alone.release();
+  while (account.claim("uploads").tryResize(2 * MIB));
+  expect([account.bytesOf("uploads"), account.freeBytes("requests")]).toEqual([20 * MIB, 0]);
+  expect(account.claim("requests").tryResize(MIB)).toBe(true);
+});
