@@ -44,7 +44,7 @@ test("the plan for 256 MiB adds up, and names the sizes that are derived", () =>
 test("no size shrinks when the memory grows, and from 2 GiB on only the heap matters", () => {
   const limits = [100, 256, 300, 512, 1_024, 2_047, 2_048].map((mib) => memorySizes(mib * MIB, 4 * GIB));
   const names = Object.keys(SMALL).filter(
-    (name) => !/cachedCellShare|heapGrowth|semiSpace/.test(name),
+    (name) => !/cachedCellShare|briefMargin|semiSpace/.test(name),
   ) as (keyof MemorySizes)[];
   for (const name of names) {
     const values = limits.map((sizes) => Number(sizes[name]));

@@ -128,6 +128,8 @@ interface CallHead {
 /** Calls whose body says what is wanted. Of the client's query, their holder reads only how to meet a level. */
 const SAID_IN_BODY = /^(?:key-page|ruled-count|export-page|deletion-.*|conflicts-counts)$/;
 const OF_LEVELS = ["r", "w", "timeoutMs"];
+/** The recorded holder ignores this member of an export's probe, and sends a record that the asking node drops. */
+const PROBE_HINT = ',"isProbe":true';
 
 /** One request for counts names all shards that go to one holder. The choice of holders is not part of the protocol. */
 function meaningsOf(all: readonly Conversation[]): unknown[] {
@@ -146,7 +148,8 @@ function meaningOf({ opens, sent: [first, ...more] }: Conversation): unknown {
   if (opens !== "shard") return { opens, head, ...message, body: parsed(text), rest };
   const { version, mapVersion, head: inner, ...outer } = head as Record<string, unknown>;
   const question = withoutIds(outer.kind === "http" ? callMeaning(inner as CallHead) : inner);
-  return { ...outer, versions: shapeOf([version, mapVersion]), question, ...message, body: parsed(text), rest };
+  const body = parsed(text?.replace(PROBE_HINT, ""));
+  return { ...outer, versions: shapeOf([version, mapVersion]), question, ...message, body, rest };
 }
 
 function callMeaning({ id, method, path, search, headers, ...call }: CallHead): unknown {

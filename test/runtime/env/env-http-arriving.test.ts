@@ -8,6 +8,7 @@ import { join } from "node:path";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { WebSocket } from "ws";
 import { present } from "../../../src/kernel/assert.ts";
+import { sizesOf } from "../../../src/kernel/memory-sizes.ts";
 import { GRANTED_CONNECTIONS } from "../../../src/runtime/env/connections.ts";
 import type { Log } from "../../../src/runtime/env/env.ts";
 import { LARGE_REQUEST_BYTES, REQUEST_BYTES } from "../../../src/runtime/env/real/arriving-requests.ts";
@@ -21,7 +22,8 @@ const PATIENCE = { timeout: 20_000 };
 
 /** A server of a node with 256 MiB, whose handler waits for each body, or refuses it. */
 async function smallServer(tls?: Awaited<ReturnType<typeof writeCertificate>>["tls"], refuses = false) {
-  const { network, account } = makeRealEnv({ log: silentLog, memoryBytes: 256 * 2 ** 20, ...(tls && { tls }) });
+  const env = makeRealEnv({ log: silentLog, memoryBytes: 256 * 2 ** 20, ...(tls && { tls }) });
+  const { network, account } = env;
   const limits = { requestTimeoutMs: 60_000, headerBytes: 4_096, connections: 1_000 };
   const read = (request: Request) =>
     request.arrayBuffer().then(
@@ -38,8 +40,10 @@ async function smallServer(tls?: Awaited<ReturnType<typeof writeCertificate>>["t
     return socket;
   };
   /** In small requests. */
-  const counted = () => (account.bytesMax - account.freeBytes("requests")) / REQUEST_BYTES;
-  return { account, begin, counted, port: listener.local.port, connections: () => listener.connections?.() };
+  const counted = () => account.bytesOf("requests") / REQUEST_BYTES;
+  /** How many large requests are admitted. */
+  const fitting = Math.floor(account.bytesMax / 2 / ((1 + sizesOf(env).briefMargin) * LARGE_REQUEST_BYTES)) + 1;
+  return { account, begin, counted, fitting, port: listener.local.port, connections: () => listener.connections?.() };
 }
 
 test("a request counts until its body has arrived, or its client has left", async () => {
@@ -53,8 +57,7 @@ test("a request counts until its body has arrived, or its client has left", asyn
 });
 
 test("stalled uploads leave half of the account, and further ones are refused and closed", async () => {
-  const { account, begin, counted } = await smallServer();
-  const fitting = Math.floor(account.bytesMax / 2 / LARGE_REQUEST_BYTES) + 1;
+  const { begin, counted, fitting } = await smallServer();
   for (let i = 0; i < fitting; i++) begin(1_000_000);
   await vi.waitFor(() => expect(counted()).toBe(fitting * LARGE), PATIENCE);
 
@@ -86,9 +89,8 @@ test("a handler's refusal of a large body that is still arriving tells the clien
 });
 
 test.for(["its handler", "the account", "the port"])("a body that %s has refused takes no memory", async (refuser) => {
-  const { account, begin, counted, connections } = await smallServer(undefined, refuser === "its handler");
+  const { account, begin, counted, fitting, connections } = await smallServer(undefined, refuser === "its handler");
   if (refuser === "the account") {
-    const fitting = Math.floor(account.bytesMax / 2 / LARGE_REQUEST_BYTES) + 1;
     for (let i = 0; i < fitting; i++) begin(1_000_000);
     await vi.waitFor(() => expect(counted()).toBe(fitting * LARGE), PATIENCE);
   } else if (refuser === "the port") {
@@ -113,7 +115,7 @@ test("uploads over HTTP/2 count too, and a refusal leaves their connection open"
   const folder = mkdtempSync(join(tmpdir(), "starling-arriving-"));
   onTestFinished(() => rmSync(folder, { recursive: true }));
   const { tls, ca } = await writeCertificate(folder);
-  const { account, counted, port } = await smallServer(tls);
+  const { counted, fitting, port } = await smallServer(tls);
   const sessions = Array.from({ length: 6 }, () => connectHttp2(`https://127.0.0.1:${port}`, { ca }));
   onTestFinished(() => {
     for (const session of sessions) session.destroy();
@@ -122,7 +124,6 @@ test("uploads over HTTP/2 count too, and a refusal leaves their connection open"
     present(sessions[index % sessions.length], "the session")
       .request({ ":method": "PUT", "content-length": bodyBytes })
       .on("error", () => {});
-  const fitting = Math.floor(account.bytesMax / 2 / LARGE_REQUEST_BYTES) + 1;
   for (let i = 0; i < fitting; i++) begin(i, 1_000_000);
   await vi.waitFor(() => expect(counted()).toBe(fitting * LARGE), PATIENCE);
 
