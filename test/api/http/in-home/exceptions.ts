@@ -58,6 +58,7 @@ export const EXCEPTIONS: readonly Exception[] = [
     tests: {
       batch: ["an answer holds some MiB of values"],
       deleting: ["a prefix is deleted as it was when that began"],
+      export: ["pages are read as the client takes them"],
       session: ["requests at once lose nothing"],
     },
   },
@@ -68,10 +69,6 @@ export const EXCEPTIONS: readonly Exception[] = [
   {
     reason: "a holder deletes its first page while its answer travels, so the test begins to count too late",
     tests: { deleting: ["it can be cancelled"] },
-  },
-  {
-    reason: "an export first reads one row of each shard, so that it can name a missing shard",
-    tests: { export: ["pages are read as the client takes them", "HEAD reads nothing"] },
   },
   {
     reason: "the node that sends a body on reads ahead: a channel's window, or a batch of lines for each shard",
