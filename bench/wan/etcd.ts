@@ -41,7 +41,8 @@ export const etcdAcrossRegions: Deploy = async (proxy, use) => {
   }
 };
 
-/** Moves the leadership to the centre, and waits until all members know that. */
+/** Moves the leadership to the centre, and waits until all members know that and serve reads. Their statuses alone don't
+ *  show that: an election may still be under way after a partition, and a read that meets its end is refused. */
 async function settle(members: readonly Member[]): Promise<void> {
   await Promise.all(members.map(({ url }) => answers(`${url}/version`, SETTLE_MS)));
   const isLedFromCentre = async (): Promise<boolean> => {
@@ -55,5 +56,16 @@ async function settle(members: readonly Member[]): Promise<void> {
     }
     return false;
   };
-  await until(`etcd's leader is in ${CENTRE}`, isLedFromCentre, SETTLE_MS);
+  const isSettled = async (): Promise<boolean> =>
+    (await isLedFromCentre()) && (await Promise.all(members.map(servesReads))).every(Boolean) && isLedFromCentre();
+  await until(`etcd's leader is in ${CENTRE}, and all members serve reads`, isSettled, SETTLE_MS);
+}
+
+async function servesReads({ url }: Member): Promise<boolean> {
+  const response = await fetch(`${url}/v3/kv/range`, {
+    method: "POST",
+    body: JSON.stringify({ key: btoa("settled") }),
+  });
+  await response.arrayBuffer();
+  return response.ok;
 }
