@@ -29,6 +29,14 @@ export const FEATURES = {
   /** A [delete beside an edit](docs/concepts/conflicts.md#a-delete-beside-an-edit) of a record with required fields ends
    *  as absent, with a conflict. Below this level, the edited fields remain. */
   hiddenRemainders: 7,
+  /** Unique keys: a bucket names the prefixes under which a majority of the replicas decides each creation. */
+  uniqueKeys: 7,
+  /** A [conflict policy](docs/concepts/conflicts.md) can name fields. */
+  fieldPolicies: 7,
+  /** A column of a [table](docs/build/queries.md) can come from a segment of the key. */
+  segmentColumns: 7,
+  /** A [home](docs/concepts/homes.md) can keep keys together by another segment than the first. */
+  segmentGroups: 7,
 } as const;
 
 export type Feature = keyof typeof FEATURES;

@@ -290,10 +290,17 @@ export function levelNeeded(command: {
   readonly fewerCopies?: true;
   readonly grants?: readonly object[] | null;
   readonly unlessLast?: true;
+  readonly settings?: object | null;
+  readonly policy?: object | null;
+  readonly declaration?: { readonly columns: readonly object[] } | null;
 }): number {
   if (MEMBER_KINDS.has(command.kind) && command.request === undefined && !command.fewerCopies) return COMMAND_LEVEL;
   const features: Feature[] = [];
   if (command.grants?.some((grant) => "exact" in grant)) features.push("exactBuckets");
   if (command.unlessLast) features.push("lastIssuer");
+  if (command.settings && "unique" in command.settings) features.push("uniqueKeys");
+  if (command.settings && "segment" in command.settings) features.push("segmentGroups");
+  if (command.policy && "fields" in command.policy) features.push("fieldPolicies");
+  if (command.declaration?.columns.some((column) => "segment" in column)) features.push("segmentColumns");
   return levelWith(...features);
 }

@@ -51,6 +51,8 @@ export const homeSettingsSchema = z.strictObject({
   outside: z.enum(["send-on", "refuse"]),
   /** Keys that are equal up to the first occurrence of this text share a shard, also in different buckets. */
   together: text(8).min(1).nullable(),
+  /** With `together` as the separator: keys share a shard if this segment is equal, counted from 1. Absent: the first. */
+  segment: z.int().min(2).max(MAX.segment).exactOptional(),
 });
 export type HomeSettings = z.infer<typeof homeSettingsSchema>;
 

@@ -24,6 +24,10 @@ export const MAX = {
   policies: 256,
   /** Policies of one bucket for keys with a common prefix. Each read checks all of them. */
   prefixes: 32,
+  /** Fields that one policy names. */
+  policyFields: 32,
+  /** The last segment of a key that a column or a home can name. */
+  segment: 16,
   /** Earlier policies that are kept of each bucket; the oldest are forgotten. */
   policyHistory: 5,
   joinTokens: 128,
@@ -173,11 +177,17 @@ const r = level.exactOptional();
 /** Policies that consist of their name alone. The others have further fields, below. */
 type PlainPolicy = Exclude<PolicyName, "siblings" | "region-order">;
 const isPlain = (show: PolicyName): show is PlainPolicy => show !== "siblings" && show !== "region-order";
+const plainPolicy = z.enum(POLICY_NAMES.filter(isPlain));
+/** The policies of single fields, by the field's name. Conflicts in these fields are resolved automatically. */
+const fields = z
+  .record(text(128).min(1), plainPolicy)
+  .refine((all) => Object.keys(all).length <= MAX.policyFields, `a policy names at most ${MAX.policyFields} fields`)
+  .exactOptional();
 export const policySchema = z
   .discriminatedUnion("show", [
-    z.strictObject({ show: z.enum(POLICY_NAMES.filter(isPlain)), settle, w, r }),
-    z.strictObject({ show: z.literal("siblings"), w, r }),
-    z.strictObject({ show: z.literal("region-order"), regions: z.array(name).min(1).max(8), settle, w, r }),
+    z.strictObject({ show: plainPolicy, settle, fields, w, r }),
+    z.strictObject({ show: z.literal("siblings"), fields, w, r }),
+    z.strictObject({ show: z.literal("region-order"), regions: z.array(name).min(1).max(8), settle, fields, w, r }),
   ])
   .describe(
     `which value a read returns: ${POLICY_NAMES.map((show) => `\`${show}\` ${POLICIES[show].shows}`).join("; ")}`,
@@ -223,6 +233,8 @@ export const bucketSettingsSchema = z.strictObject({
     .min(1_000)
     .max(3_650 * DAY_MS)
     .exactOptional(),
+  /** The prefixes of the unique keys. "" is the whole bucket. */
+  unique: z.array(text(128)).min(1).max(MAX.prefixes).exactOptional(),
 });
 export const bucketSchema = bucketSettingsSchema.extend({ bucket: bucketName, version: count });
 export type Bucket = z.infer<typeof bucketSchema>;

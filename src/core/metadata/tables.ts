@@ -1,5 +1,5 @@
 import { z } from "zod";
-import { bucketName, count, keyPrefix, text } from "./schemas.ts";
+import { bucketName, count, keyPrefix, MAX, text } from "./schemas.ts";
 
 // The declarations of tables, which expose a bucket's records as rows for SQL (src/db/sql).
 
@@ -27,6 +27,8 @@ const columnFields = z.strictObject({
   /** Names of map fields, then of members of their JSON, from the outside in; a number names an element. Empty: the whole
    *  value. */
   path: z.array(text(128).min(1)).max(DEPTH_MAX),
+  /** The column has this segment of the key, counted from 1, instead of a value of the record. Its path is empty. */
+  segment: z.int().min(1).max(MAX.segment).exactOptional(),
 });
 
 export const columnSchema = columnFields.extend({

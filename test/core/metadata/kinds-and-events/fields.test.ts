@@ -12,7 +12,7 @@ import { decodeControl, decodeState, encodeControl, encodeState } from "../../..
 import { dropBucket, endDrop } from "../../../../src/core/metadata/drop-commands.ts";
 import { withPlace } from "../../../../src/core/metadata/dropped-keys.ts";
 import { moveBucket, reportMove } from "../../../../src/core/metadata/move-commands.ts";
-import type { AccessRole } from "../../../../src/core/metadata/schemas.ts";
+import type { AccessRole, SetPolicy } from "../../../../src/core/metadata/schemas.ts";
 import { SETTING_COMMANDS } from "../../../../src/core/metadata/setting-commands.ts";
 import type { ControlState } from "../../../../src/core/metadata/state.ts";
 import { ControlMachine } from "../../../../src/core/metadata/state-machine.ts";
@@ -67,22 +67,35 @@ const released = <T extends Pick<AccessRole, "grants">>(role: T): T => ({
   ...role,
   grants: role.grants.map(({ fields: _, ...grant }) => grant),
 });
+function withoutFields<T extends SetPolicy>(set: T): T {
+  const { fields: _, ...policy } = present(set.policy, "each is set");
+  return { ...set, policy };
+}
 /** Without the fields that 09f2954 doesn't have. */
 const RELEASED_STATE: ControlState = {
   ...RELEASED_FIELDS,
   bucketKeys: new Map([...FULL_STATE.bucketKeys].map(([bucket, key]) => [bucket, withPlace(key)])),
+  buckets: new Map([...FULL_STATE.buckets].map(([name, { unique: _, ...bucket }]) => [name, bucket])),
+  policies: new Map(
+    [...FULL_STATE.policies].map(([place, set]) => [
+      place,
+      { ...withoutFields(set), history: set.history.map(withoutFields) },
+    ]),
+  ),
   followers: new Map(),
   schemas: new Map(),
   tables: new Map(
     [...FULL_STATE.tables].map(([name, { declaration, ...table }]) => {
-      const columns = declaration.columns.map(({ defaultJson: _, ...column }) => column);
+      const columns = declaration.columns.slice(0, 1).map(({ defaultJson: _, ...column }) => column);
       return [name, { ...table, declaration: { ...declaration, columns } }];
     }),
   ),
   roles: new Map(
     [...FULL_STATE.roles].map(([name, role]) => [name, { ...released(role), history: role.history.map(released) }]),
   ),
-  homes: new Map([...FULL_STATE.homes].slice(0, 1).map(([name, { publicHash: _, ...home }]) => [name, home])),
+  homes: new Map(
+    [...FULL_STATE.homes].slice(0, 1).map(([name, { publicHash: _, segment: __, ...home }]) => [name, home]),
+  ),
   moves: new Map([...FULL_STATE.moves].map(([bucket, { isReady: _, ...move }]) => [bucket, move])),
   sharding: { made: 3, version: 11, mapVersion: 10, reads: "by-load" },
 };

@@ -1,5 +1,6 @@
 import type { Home } from "../../../../src/core/metadata/homes.ts";
 import type { ControlState } from "../../../../src/core/metadata/state.ts";
+import type { Column } from "../../../../src/core/metadata/tables.ts";
 
 /** The same type without optional fields, at any depth. A grant is a rule on keys here, and such a rule can't have `exact`. */
 type Full<T> =
@@ -14,7 +15,14 @@ type Full<T> =
 const HASH = "a".repeat(64);
 const INSTANCE = "b".repeat(32);
 const set = { by: "ada", reason: "why", atMs: 5 };
-const policy = { show: "region-order" as const, regions: ["eu"], settle: true, w: "quorum", r: "quorum" };
+const policy = {
+  show: "region-order" as const,
+  regions: ["eu"],
+  settle: true,
+  fields: { seen: "max" as const },
+  w: "quorum",
+  r: "quorum",
+};
 const grants = [
   {
     verb: "write" as const,
@@ -35,6 +43,7 @@ const home: Full<Home> = {
   shards: 1,
   outside: "refuse",
   together: "/",
+  segment: 2,
   holders: [
     {
       holds: ["eu1"],
@@ -117,6 +126,7 @@ export const FULL_STATE: Full<ControlState> = {
     quotaBytes: 1_000,
     historyMs: 2_000,
     ttlMs: 3_000,
+    unique: ["user/"],
   }),
   drops: [{ bucket: "dropping", ...begun, by: "ada", reason: "why" }],
   endedDrops: [{ bucket: "dropped", ...begun, outcome: "done", endedAtMs: 6 }],
@@ -142,7 +152,11 @@ export const FULL_STATE: Full<ControlState> = {
     declaration: {
       bucket: "shop",
       prefix: "cart",
-      columns: [{ name: "n", type: "text", path: ["n"], defaultJson: '"none"' }],
+      // No column can have both a default and a segment.
+      columns: [
+        { name: "n", type: "text", path: ["n"], defaultJson: '"none"' },
+        { name: "owner", type: "text", path: [], segment: 2 },
+      ] as Column[] as Full<Column>[],
       indexes: [["n"]],
     },
   }),
