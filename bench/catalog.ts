@@ -85,6 +85,7 @@ export const CATALOG = {
     options: { node: TEXTS },
   },
   quorum: { sizes: { seconds: [120, 6], warmUp: [3_000, 300] } },
+  unique: { sizes: { keys: [15, 1], warmUp: [1_000, 10], settleSeconds: SETTLE_SECONDS } },
   aging: {
     sizes: { runs: [26_000, 1_000], stored: [50_000, 2_000], nodes: [3, 3], starts: [3, 1], seconds: [15, 2] },
   },

@@ -278,14 +278,14 @@ class Tombstones {
 
   /** Drops tombstones from the middle. An unreachable owner can know only the counters of the oldest ones, and the
    *  other owners may still continue those of the newest. Fold intents stay, and so do the tombstones of their
-   *  folds. */
+   *  folds, and awards. */
   #makeRoom(needed: number): void {
     const { inUse } = hidingIn(this.#write.stored);
     const intents = foldIntentsIn(this.#write.stored);
     const isOfIntent = ({ content: { seal: intent, ranges } }: TombstoneCell): boolean =>
       intent !== undefined || intents.some(({ fold }) => ranges.some((range) => isSameName(range, fold)));
     const idle = this.#existing
-      .filter((tombstone) => !isOfIntent(tombstone))
+      .filter((tombstone) => !isOfIntent(tombstone) && !tombstone.content.award)
       .filter((tombstone) => !tombstone.content.isLasting && !inUse.has(tombstone) && !this.#replaced.has(tombstone))
       .sort((a, b) => compareHlc(a.stamp.hlc, b.stamp.hlc));
     const excess = Math.min(needed, idle.length + needed - TOMBSTONES_MAX);

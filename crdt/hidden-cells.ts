@@ -1,3 +1,4 @@
+import { contestIn, displacedIn } from "./awards.ts";
 import { type Content, isOfCounter } from "./content.ts";
 import { type CountRange, intersect, rangesOfSums } from "./count-ranges.ts";
 import { sumsKey } from "./counter.ts";
@@ -21,8 +22,8 @@ import { LASTING_MS } from "./tombstone.ts";
 import { isTtlChange } from "./ttl/value-expiries.ts";
 import { idOfBytes, memberOf } from "./value-id.ts";
 
-// The one place that decides which stored cells are hidden, by the rules in tombstone.ts, duplicates.ts, fold.ts and
-// orphan-resets.ts. Readers get a row from `onceOf`, and writers from `withoutHidden`.
+// The one place that decides which stored cells are hidden, by the rules in tombstone.ts, duplicates.ts, fold.ts,
+// awards.ts and orphan-resets.ts. Readers get a row from `onceOf`, and writers from `withoutHidden`.
 
 /** Returns the row as readers see it: without hidden cells, and with each request applied once. */
 export function onceOf(row: Row): Row {
@@ -139,11 +140,13 @@ export function hidingIn(row: Row): Hiding {
   const cached = known.get(row);
   if (cached) return cached;
   const tombstones = findCells(row, "tombstone").filter(isTombstone);
-  const hidden = new Set<Cell["dot"]>();
-  const inUse = new Set<TombstoneCell>();
+  const displaced = new Set(displacedIn(row));
+  const hidden = new Set([...displaced].map(({ dot }) => dot));
+  const { award } = contestIn(row);
+  const inUse = new Set<TombstoneCell>(award && displaced.size > 0 ? [award] : []);
   hideValues(row, tombstones, hidden, inUse);
   const ignored: Cell[] = [];
-  const all = countersIn(row);
+  const all = countersIn(displaced.size === 0 ? row : filterRow(row, (cell) => !displaced.has(cell)));
   const counters = all.flatMap((cells): Counter[] => {
     const { path } = cells[0] as Cell;
     const above = tombstones.filter((tombstone) => startsWith(path, tombstone.path));
@@ -262,7 +265,7 @@ export function rangesIn({ dot, content }: Pick<Cell, "dot" | "content">): reado
 
 /** What a row stores without need. Tombstones go in two steps (replica/gc/tombstone-gc.ts). */
 export interface Garbage {
-  /** Hidden cells, which can be removed at any time. */
+  /** Hidden cells, which can be removed at any time, unless an award hides them. */
   readonly hidden: readonly Cell[];
   /** The tombstones that hide nothing once those cells are removed. */
   readonly idle: readonly TombstoneCell[];
@@ -276,9 +279,13 @@ export function garbageIn(row: Row): Garbage {
   if (!hasRemovals(row)) return NO_GARBAGE;
   const { hidden, tombstones, counters, ignored, inUse } = hidingIn(row);
   const folding = [...tombstones.filter(({ content }) => content.seal), ...ignored];
+  // A lower award must go before the highest one, or it would apply again.
+  const { superseded } = contestIn(row);
   const allBut = (used: Hiding["inUse"]): TombstoneCell[] =>
-    tombstones.filter((tombstone) => !used.has(tombstone) && !tombstone.content.seal);
-  if (hidden.size === 0) return { hidden: [], idle: allBut(inUse), folding };
+    tombstones.filter(
+      (tombstone) => !used.has(tombstone) && !tombstone.content.seal && !superseded.includes(tombstone),
+    );
+  if (hidden.size === 0) return { hidden: superseded, idle: allBut(inUse), folding };
   const left = new Set(
     (counters.length > 0 || hasKind(row, "reset") ? countersIn(row).flat() : [])
       .filter(({ dot }) => !hidden.has(dot))
@@ -289,7 +296,7 @@ export function garbageIn(row: Row): Garbage {
     content.kind === "reset" && content.seen.some((sums) => left.has(sumsKey(sums)));
   const gone = new Map<DotKey, Cell>([...row.cells].filter(([, cell]) => hidden.has(cell.dot) && !isNeeded(cell)));
   const after = hidingIn({ ...row, cells: new Map([...row.cells].filter(([key]) => !gone.has(key))) });
-  return { hidden: [...gone.values()], idle: allBut(after.inUse), folding };
+  return { hidden: [...gone.values(), ...superseded], idle: allBut(after.inUse), folding };
 }
 
 /** From when on a tombstone that hides nothing may be removed (wall ms). */

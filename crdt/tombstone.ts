@@ -51,7 +51,7 @@ import type { IdRange, ValueId } from "./value-id.ts";
 //
 // This file has the content and its encoding. exact-removal.ts writes tombstones, hidden-cells.ts and live-counts.ts
 // apply them, taken-stock.ts finds what rule 2 took, and src/replica/gc/tombstone-gc.ts collects them. A fold intent is
-// stored as a tombstone too, but hides nothing (fold.ts).
+// stored as a tombstone too, but hides nothing (fold.ts). So are the bids and awards of a unique key (awards.ts).
 
 export interface TombstoneContent {
   readonly kind: "tombstone";
@@ -72,6 +72,23 @@ export interface TombstoneContent {
   readonly required?: readonly ValueId[];
   /** Present if that record was a single value: its lifetimes, which its merge patches continue (ttl/lifetime.ts). */
   readonly lifetimes?: readonly ValueId[];
+  /** At most one of these two is present, and only at a unique key (awards.ts). */
+  readonly bid?: Bid;
+  readonly award?: Award;
+}
+
+export interface Bid {
+  readonly round: number;
+  /** The incarnation that the bidder wants to create. Absent if it only wants to learn who has won. */
+  readonly contender: ValueId | undefined;
+}
+
+export interface Award {
+  readonly round: number;
+  /** The incarnations of the record that has the key. There are several only if the record is older than the rule. */
+  readonly winners: readonly ValueId[];
+  /** The contenders whose bids were replaced while their values were absent, the earliest first. */
+  readonly losers: readonly ValueId[];
 }
 
 /** What the remover knew of a counter with bounds. It serves to report the concurrent changes that the removal has
@@ -94,8 +111,8 @@ export const EMPTY_TOMBSTONE: TombstoneContent = {
   isLasting: false,
 };
 
-export function namesSomething({ ids, ranges, seal: intent, required }: TombstoneContent): boolean {
-  return ids.length + ranges.length > 0 || intent !== undefined || required !== undefined;
+export function namesSomething({ ids, ranges, seal: intent, required, bid, award }: TombstoneContent): boolean {
+  return ids.length + ranges.length > 0 || (intent ?? required ?? bid ?? award) !== undefined;
 }
 
 const LASTING = 1;
@@ -103,17 +120,23 @@ const WITH_STOCK = 2;
 const WITH_INTENT = 4;
 const WITH_REQUIRED = 8;
 const WITH_LIFETIMES = 16;
+const WITH_BID = 32;
+const WITH_AWARD = 64;
 
 export function writeTombstone(out: Writer, content: TombstoneContent): void {
-  const { ids, elements, ranges, isLasting, stock, seal: intent, required, lifetimes } = content;
+  const { ids, elements, ranges, isLasting, stock, seal: intent, required, lifetimes, bid, award } = content;
   const parts = (stock ? WITH_STOCK : 0) | (intent ? WITH_INTENT : 0) | (required ? WITH_REQUIRED : 0);
-  out.u8((isLasting ? LASTING : 0) | parts | (lifetimes ? WITH_LIFETIMES : 0)).uint(ids.length);
+  const contest = (bid ? WITH_BID : 0) | (award ? WITH_AWARD : 0);
+  out.u8((isLasting ? LASTING : 0) | parts | contest | (lifetimes ? WITH_LIFETIMES : 0)).uint(ids.length);
   for (const [first, last] of ids) out.uint(first).uint(last - first);
   out.uint(elements.length);
   for (const element of elements) out.uint(element);
   writeRanges(out, ranges);
   if (required) writeIds(out, required);
   if (lifetimes) writeIds(out, lifetimes);
+  if (bid) writeIds(out.uint(bid.round), bid.contender === undefined ? [] : [bid.contender]);
+  if (award) writeIds(out.uint(award.round), award.winners);
+  if (award) writeIds(out, award.losers);
   if (intent) out.text(intent.actor).uint(intent.base).bigUint(intent.plus).bigUint(intent.minus);
   if (!stock) return;
   writeAmount(out, stock.value);
@@ -124,7 +147,7 @@ export function writeTombstone(out: Writer, content: TombstoneContent): void {
 
 export function readTombstone(input: Reader): TombstoneContent {
   const flags = input.u8();
-  if (flags >= 2 * WITH_LIFETIMES) throw malformed();
+  if (flags >= WITH_BID + WITH_AWARD) throw malformed();
   const ids = Array.from({ length: input.count(2) }, (): IdRange => {
     const first = input.uint();
     const last = first + input.uint();
@@ -142,9 +165,24 @@ export function readTombstone(input: Reader): TombstoneContent {
     isLasting,
     ...(flags & WITH_REQUIRED && { required: readIds(input, Number.POSITIVE_INFINITY) }),
     ...(flags & WITH_LIFETIMES && { lifetimes: readIds(input, Number.POSITIVE_INFINITY) }),
+    ...(flags & WITH_BID && { bid: readBid(input) }),
+    ...(flags & WITH_AWARD && { award: readAward(input) }),
     ...(flags & WITH_INTENT && { seal: readIntent(input) }),
     ...(flags & WITH_STOCK && { stock: readStock(input) }),
   };
+}
+
+function readBid(input: Reader): Bid {
+  const [round, contenders] = [input.uint(), input.count(1)];
+  if (round === 0 || contenders > 1) throw malformed();
+  return { round, contender: contenders === 0 ? undefined : input.uint() };
+}
+
+function readAward(input: Reader): Award {
+  const round = input.uint();
+  if (round === 0) throw malformed();
+  const winners = readIds(input, Number.POSITIVE_INFINITY);
+  return { round, winners, losers: Array.from({ length: input.count(1) }, () => input.uint()) };
 }
 
 function readIntent(input: Reader): SeenSums {

@@ -7,7 +7,7 @@ import type { ValueId } from "../value-id.ts";
 // Incarnations tell a record from an earlier or later record at the same key. A write to an absent record begins an
 // incarnation, which has the id of that write. Any other write copies the incarnations of the values that it finds. A
 // record has several incarnations only if it was created several times concurrently. A record that is one register or
-// one document stores none, so that a PUT costs nothing more.
+// one document stores none, so that a PUT costs nothing more, unless its key is unique (awards.ts).
 
 /** The incarnation of values whose stamp names none. */
 export const UNNAMED: readonly ValueId[] = [0];

@@ -69,7 +69,7 @@ export function withLifetimes(
   const ends = lifetimes.map(({ endMs }) => endMs);
   if (ends.some((endMs) => endMs !== first.endMs)) return withExpiries(stamp, idsOf(lifetimes), ends);
   const expiries = first.endMs === NEVER ? undefined : [first.endMs];
-  if (first.id === NEW_LIFETIME && adds.filter(isValue).every(isWholeValue))
+  if (first.id === NEW_LIFETIME && !stamp.incarnations && adds.filter(isValue).every(isWholeValue))
     return withExpiries(stamp, undefined, expiries);
   const ids = first.id === NEW_LIFETIME ? [idOfWrite()] : idsOf(lifetimes);
   const implied = stamp.incarnations ?? (adds.some(isWholeValue) ? [] : UNNAMED);

@@ -83,6 +83,7 @@ function open(
     clusterId,
     endedRuns: deps.replica.owners.endedRuns,
     summaries: deps.replica.summaries,
+    isUnique: (key) => deps.replica.owners.rules.isUnique(key),
     shard,
   });
   const views = makeRecordViews({ sha256, salt, tokens, shard }, policies, sizesOf(deps.env));

@@ -29,7 +29,7 @@ export const FEATURES = {
   /** A [delete beside an edit](docs/concepts/conflicts.md#a-delete-beside-an-edit) of a record with required fields ends
    *  as absent, with a conflict. Below this level, the edited fields remain. */
   hiddenRemainders: 7,
-  /** Unique keys: a bucket names the prefixes under which a majority of the replicas decides each creation. */
+  /** [Unique keys](docs/build/unique-keys.md): a bucket names the prefixes under which a majority of the replicas decides each creation. */
   uniqueKeys: 7,
   /** A [conflict policy](docs/concepts/conflicts.md) can name fields. */
   fieldPolicies: 7,

@@ -69,6 +69,7 @@ export type { GrayReason } from "./types/status.ts";
 export { type Loss, totalLoss } from "./types/status.ts";
 export { ignoreTransient, isTransient } from "./types/transient-errors.ts";
 export { Unavailable } from "./types/unavailable.ts";
+export { NoUniqueRecord, Outbid, ReplacedRecord, uniqueKeyRefusal } from "./types/unique-refusals.ts";
 export { isSummary, SUMMARY_DETAILS } from "./types/vector-summary.ts";
 export { isMet, type Level, levelName, levelOf } from "./types/write-levels.ts";
 export type { LateOwner, StalenessBound } from "./watermarks/watermarks.ts";

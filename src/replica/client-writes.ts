@@ -1,4 +1,4 @@
-import { type Dot, dotKey, lastSeq, namesSomething, type Row } from "../../crdt/index.ts";
+import { type Add, type Dot, dotKey, lastSeq, namesSomething, type Row } from "../../crdt/index.ts";
 import { present } from "../kernel/assert.ts";
 import type { ActorId } from "../kernel/ids.ts";
 import { type ClientWrite, type Program, type ProgramRows, RefusedItem, type WriteResult } from "./api.ts";
@@ -152,7 +152,10 @@ function resultOf(
     keyHash: place.keyHash,
     digest: shown.row === row ? digest : undefined,
     partition: place.partition,
-    dots: row === shown.row ? dots : dots.filter((dot) => !isTombstoneInUse(row, dot)),
+    dots:
+      row === shown.row || (written?.adds.length === 1 && written.adds.every(isOfContest))
+        ? dots
+        : dots.filter((dot) => !isTombstoneInUse(row, dot)),
     removed: hiddenDots ? removed.filter((dot) => !hiddenDots.has(dotKey(dot))) : removed,
     isRepeated: repeated !== null,
     stamp: written?.stamp ?? null,
@@ -163,10 +166,14 @@ function resultOf(
 }
 
 /** A response must not name such a dot in a context, because the next write with that context would remove the
- *  tombstone. */
+ *  tombstone. No context is made of a write that has only a bid or an award, and its contender needs the dot. */
 function isTombstoneInUse({ cells }: Row, dot: Dot): boolean {
   const content = cells.get(dotKey(dot))?.content;
   return content?.kind === "tombstone" && namesSomething(content);
+}
+
+function isOfContest({ content }: Add): boolean {
+  return content.kind === "tombstone" && (content.bid ?? content.award) !== undefined;
 }
 
 function addDots(dots: Dot[], actor: ActorId, first: number, last: number): void {

@@ -5,6 +5,7 @@ import { liveInHomes } from "../api/s3/home-life.ts";
 import { liveWithObjects } from "../api/s3/life.ts";
 import { RandomLife } from "../cluster/control-plane/random-life.ts";
 import { simulate as simulateRaft } from "../core/raft/cluster.ts";
+import { liveWithUniqueKeys } from "../db/unique/life.ts";
 import { fuzz } from "../fuzz/run.ts";
 import type { Target } from "../fuzz/target.ts";
 import { captured, TARGETS } from "../fuzz/targets.ts";
@@ -30,6 +31,7 @@ export function campaignsIn(root: string): Campaign[] {
     ...[[], ["homes"], ["files"], ["homes", "files"]].map(objects),
     throwing("sim:folds", 2, (seed) => `npm run -s sim:folds -- ${seed} 1`, runFolds),
     throwing("sim:redis", 3, (seed) => `npm run -s sim:redis -- ${seed}`, liveWithRedis),
+    throwing("sim:unique", 3, (seed) => `npm run -s sim:unique -- ${seed}`, liveWithUniqueKeys),
     {
       name: "control-plane",
       weight: 7,

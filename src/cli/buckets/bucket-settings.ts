@@ -11,9 +11,9 @@ import { writeHeaders } from "../records/write-options.ts";
 
 // The commands that create and list buckets, and change their settings.
 
-const SETTINGS = ["type", "quota", "history", "ttl"] as const;
+const SETTINGS = ["type", "quota", "history", "ttl", "unique"] as const;
 type Setting = (typeof SETTINGS)[number];
-type SettingOptions = Partial<Record<Setting | "reason", string>>;
+type SettingOptions = Partial<Record<Exclude<Setting, "unique"> | "reason", string> & { unique: string[] }>;
 
 type Listed = ResponseOf<"GET /v1/buckets">["buckets"][number];
 
@@ -28,6 +28,11 @@ function withSettings(command: Command): Command {
     .option("--quota <size>", "refuse new values once the bucket has reached this size: 500MiB, 10GB")
     .option("--history <time>", "keep the history of its keys at least this long, while the log has room: 7d")
     .option("--ttl <time>", "the default TTL for records that are written without one: 90s, 12h, 30d")
+    .option(
+      "--unique <prefix>",
+      "a majority decides who creates a key with this prefix. Repeat the option to name all such prefixes",
+      (prefix: string, earlier: string[] = []) => [...earlier, prefix],
+    )
     .option("--reason <text>", "the reason for the change, which is stored with it");
 }
 
@@ -56,9 +61,13 @@ export function setCommand(): Command {
     .option(...YES)
     .action(async (bucket: string, options: SettingOptions & Consent, self: Command) => {
       if (SETTINGS.every((name) => options[name] === undefined))
-        throw new CliError(EXIT.usage, "name a setting: --type, --quota, --history or --ttl");
+        throw new CliError(EXIT.usage, "name a setting: --type, --quota, --history, --ttl or --unique");
       const context = contextOf(self);
-      await retryOnMismatch(async () => put(context, bucket, options, await confirmHistory(context, bucket, options)));
+      await retryOnMismatch(async () => {
+        // If both have read the settings, the earlier version is the condition.
+        const earlier = await confirmHistory(context, bucket, options);
+        await put(context, bucket, options, { ...(await confirmUnique(context, bucket, options)), ...earlier });
+      });
     });
   return withExamples(
     command,
@@ -91,6 +100,23 @@ async function confirmHistory(
   return stored ? ifMatch(stored.version) : {};
 }
 
+/** The list replaces the previous one, and anybody can then overwrite a key that was unique. */
+async function confirmUnique(
+  { client }: Context,
+  bucket: string,
+  options: SettingOptions & Consent,
+): Promise<Record<string, string>> {
+  const { unique, yes } = options;
+  if (unique === undefined || yes) return {};
+  const stored = await ifReadable(client.get(bucketPath(bucket)));
+  const dropped = stored ? (stored.unique ?? []).filter((prefix) => !unique.includes(prefix)) : ["any other prefix"];
+  if (dropped.length > 0)
+    await requireConsent(options, `the keys of bucket ${bucket} with ${dropped.join(", ")} would no longer be unique`);
+  return stored ? ifMatch(stored.version) : {};
+}
+
+const cellOf = (setting: string | readonly string[] | null): string => [setting ?? []].flat().join(" ");
+
 async function put(
   { client, out }: Context,
   bucket: string,
@@ -98,11 +124,11 @@ async function put(
   condition: Readonly<Record<string, string>> = {},
 ): Promise<void> {
   const given = SETTINGS.filter((name) => options[name] !== undefined);
-  const body = Object.fromEntries(given.map((name) => [name, options[name] === NONE ? null : options[name]]));
+  const body = Object.fromEntries(given.map((name) => [name, String(options[name]) === NONE ? null : options[name]]));
   const headers = { ...writeHeaders(options), ...condition };
   const response = await client.json("PUT", bucketPath(bucket), body, { headers });
   out.result(response, () =>
-    out.table(["bucket", ...SETTINGS], [[bucket, ...SETTINGS.map((name) => response[name] ?? "")]]),
+    out.table(["bucket", ...SETTINGS], [[bucket, ...SETTINGS.map((name) => cellOf(response[name]))]]),
   );
 }
 
@@ -137,7 +163,7 @@ function rowOf(entry: Listed): string[] {
     home,
     records === null ? "?" : formatCount(records),
     bytes === null ? "" : formatBytes(bytes),
-    ...SETTINGS.map((name) => entry[name] ?? ""),
+    ...SETTINGS.map((name) => cellOf(entry[name])),
     state === "open" && isFull ? "full" : state,
   ];
 }

@@ -6,6 +6,7 @@ import { withCleanup } from "../framework/signals.ts";
 import { formatCount, formatRate, formatSpan } from "../output/format.ts";
 import { type Output, preview } from "../output/output.ts";
 import { ProgressBar } from "../output/progress.ts";
+import { shellWord } from "../output/shell-word.ts";
 import { type ImportSummary, supportsDryRuns } from "./batch-request.ts";
 import { DuplicateKeys } from "./duplicate-keys.ts";
 import { FileUploads } from "./file-uploads.ts";
@@ -241,10 +242,6 @@ export function stopMessage(stop: ImportStopped, args: readonly string[], isPipe
   return [
     stop.reason,
     `${done}. ${how} this command${isPiped ? " and the whole input" : ""}:`,
-    `  ${["starling", ...kept, ...added].map(quoted).join(" ")}`,
+    `  ${["starling", ...kept, ...added].map(shellWord).join(" ")}`,
   ];
-}
-
-function quoted(word: string): string {
-  return /^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`;
 }

@@ -1,8 +1,10 @@
+import { isDeepStrictEqual } from "node:util";
 import type { BucketView } from "../../cluster/backup/restore/restorer.ts";
 import type { UncertainSettings } from "../../cluster/backup/restore/uncertain-config.ts";
 import { bucketPath } from "../buckets/bucket-settings.ts";
 import { CliError } from "../framework/exit.ts";
 import type { NodeClient } from "../framework/http-client.ts";
+import { shellWord } from "../output/shell-word.ts";
 import { writeHeaders } from "../records/write-options.ts";
 
 // Restores the settings of a bucket, which a drop removes. They are passed unchanged from one node's response to the other node's request,
@@ -35,7 +37,9 @@ export async function restoreSettings(
     const now = await client.get(bucketPath(bucket));
     if (now.version > 0) {
       const current = new Map<string, unknown>(Object.entries(now));
-      const others = Object.entries(all).filter(([name, value]) => (current.get(name) ?? null) !== value);
+      const others = Object.entries(all).filter(
+        ([name, value]) => !isDeepStrictEqual(current.get(name) ?? null, value),
+      );
       const setting = ["starling bucket set", bucket, ...flagsOf(others)].join(" ");
       return others.length === 0 ? null : { outcome: "kept", settings, command: setting };
     }
@@ -74,5 +78,7 @@ export function settingsText({ outcome, settings, command, reason }: RestoredSet
 }
 
 function flagsOf(settings: readonly (readonly [string, unknown])[]): string[] {
-  return settings.map(([name, value]) => `--${name} ${value ?? "none"}`);
+  return settings.flatMap(([name, value]) =>
+    Array.isArray(value) ? value.map((item) => `--${name} ${shellWord(item)}`) : `--${name} ${value ?? "none"}`,
+  );
 }

@@ -28,7 +28,13 @@ export class Drops {
   /** Throws `no-such-bucket`, and 409 `members-away`. */
   async mustBeAbleToEnd(state: ControlState, bucket: string): Promise<void> {
     const { away } = await this.#surveyExisting(state, bucket);
-    if (away.size > 0) throw membersAway(away);
+    if (away.size > 0) throw membersAway(away, NEEDS_ALL);
+  }
+
+  /** For another change of a bucket that each member must know of. Throws 409 `members-away`. */
+  async mustReachAll(state: ControlState, bucket: string, reason: string): Promise<void> {
+    const { away } = await this.#survey(state, bucket, null);
+    if (away.size > 0) throw membersAway(away, reason);
   }
 
   /** The running drop, or else the most recent one. Throws 404 `no-such-drop`. */
@@ -70,9 +76,11 @@ export class Drops {
 }
 
 /** The drop can't finish without these members, and the bucket would reject writes until they are back. */
-function membersAway(away: DropSurvey["away"]): ProblemError {
+const NEEDS_ALL = "a drop needs every member, since each may have acknowledged writes that no other has";
+
+function membersAway(away: DropSurvey["away"], reason: string): ProblemError {
   const why = [...away.values()].slice(0, 5).join("; ");
-  const detail = `a drop needs every member, since each may have acknowledged writes that no other has (${why}): bring them back, or remove them from the cluster`;
+  const detail = `${reason} (${why}): bring them back, or remove them from the cluster`;
   return new ProblemError("members-away", detail, { status: 409, members: { away: [...away.keys()] } });
 }
 

@@ -2,7 +2,7 @@ import type { Row } from "../../../crdt/index.ts";
 import { InputError, InternalError, present } from "../../kernel/assert.ts";
 import { fromUtf8 } from "../../kernel/bytes.ts";
 import { NOT_UTF8 } from "../../kernel/text-encoding.ts";
-import { RefusedItem, type ReplicaApi, type WriteResult } from "../../replica/api.ts";
+import { RefusedItem, type ReplicaApi, uniqueKeyRefusal, type WriteResult } from "../../replica/api.ts";
 import type { ClientWrite } from "../../replica/types/records.ts";
 import { Unavailable } from "../../replica/types/unavailable.ts";
 import { sleep } from "../../runtime/async/sleep.ts";
@@ -273,7 +273,7 @@ export class ShardImport implements Importer {
         const judge = judgeOf(this.#local, this.#caller, pending.record, "import");
         return this.#withIdempotencyKeys(
           pending,
-          writesOf(pending.record, config.limits, replica.actor(), this.#by, judge),
+          writesOf(unlessUnique(replica, pending.record), config.limits, replica.actor(), this.#by, judge),
         );
       });
       const writeAll: ReplicaApi["writeAll"] = (requests, isAtomic) =>
@@ -371,4 +371,16 @@ async function tryRecord(replica: Pick<ReplicaApi, "writeAll">, writes: readonly
   if (!(result instanceof Error)) throw new InternalError("a batch was written although its last item refused");
   const refusal = result instanceof RefusedItem ? result.refusal : result;
   return refusal instanceof DryRunAbort ? { row: refusal.row } : refusal;
+}
+
+/** A line can't say whether it means the key's current record, or one that was deleted before that was created. */
+function unlessUnique({ owners }: ReplicaApi, record: ImportedRecord): ImportedRecord {
+  if (!owners.rules.isUnique(record)) return record;
+  const guard: ImportedRecord["guard"] = (row) => {
+    record.guard(row);
+    throw uniqueKeyRefusal(
+      "an import can't write a unique key: import the records before you declare their prefix unique",
+    );
+  };
+  return { ...record, guard };
 }

@@ -45,12 +45,15 @@ class NotYetApplied extends InputError {
   }
 }
 
-/** Returns the result of an idempotent request if this node has its receipt. Writes nothing. */
+/** Returns the result of an idempotent request if this node has its receipt. Writes nothing.
+ *  @param look gets the record if there is no receipt */
 export async function countedBefore(
   local: LocalShard,
   request: Omit<ClientWrite, "ops" | "guard">,
+  look?: ClientWrite["guard"],
 ): Promise<WriteResult | null> {
-  const guard = (): never => {
+  const guard: ClientWrite["guard"] = (...record) => {
+    look?.(...record);
     throw new NotYetApplied();
   };
   try {

@@ -1,16 +1,15 @@
 import { type Cell, dotKey, type Row } from "../../../crdt/index.ts";
 import { present } from "../../kernel/assert.ts";
 import { ProblemError } from "../../kernel/problem-error.ts";
-import { RESERVATION_LEASE_MS, type Reservation, Unavailable, type WriteResult } from "../../replica/api.ts";
-import { sleep } from "../../runtime/async/sleep.ts";
+import type { Reservation, WriteResult } from "../../replica/api.ts";
 import type { RowKey } from "../../storage/store.ts";
 import { waitsFor } from "../consistency/durability.ts";
-import { LEVEL_MS, writeLevel } from "../consistency/levels.ts";
+import { writeLevel } from "../consistency/levels.ts";
 import { meetSession } from "../consistency/session.ts";
 import type { Context } from "../context.ts";
 import { type LocalShard, livesHere } from "../local-shard.ts";
-import { problemOf } from "../problems.ts";
 import { wroteOf } from "../shard/write-position.ts";
+import { BY_MAJORITY, catchUpWithMajority, contend, falseIfRefused } from "./contention.ts";
 import { placeOf } from "./read.ts";
 import { applyUpdates, type Update } from "./update.ts";
 
@@ -29,11 +28,6 @@ import { applyUpdates, type Update } from "./update.ts";
 // the value, and reports an unknown outcome. If it crashes first, its value stays, and may arrive after that of a later
 // winner. The later winner had to wait for the lease, so its value has the later timestamp.
 
-/** Longer than a lease, so that a contender outlasts the reservation of a node that has crashed. */
-export const PATIENCE_MS: number = RESERVATION_LEASE_MS + 2_000;
-/** The pause between attempts doubles within these bounds, and up to as much again is added at random. */
-const PAUSE_MS = { first: 25, max: 200 };
-
 /** Applies an update that assigns a value only if the record is absent. After any error but `outcome-unknown`, it has
  *  left no value. */
 export async function createByMajority(
@@ -42,21 +36,16 @@ export async function createByMajority(
   bucket: string,
   update: Update,
 ): Promise<void> {
-  const context = { ...request, readLevel: "quorum", writeLevel: "quorum", timeoutMs: LEVEL_MS };
+  const context = { ...request, ...BY_MAJORITY };
   const key = { bucket, key: update.key };
   context.caller.mustRecord("write", bucket, update.key);
-
-  const { clock, timers, rng } = local.env;
-  const [sinceMs, untilMs] = [Math.floor(clock.wallMs()), clock.monotonicMs() + PATIENCE_MS];
-  for (let pauseMs = PAUSE_MS.first; clock.monotonicMs() < untilMs; pauseMs = Math.min(2 * pauseMs, PAUSE_MS.max)) {
-    await catchUpWithMajority(local, context, key);
+  await contend(local, async (sinceMs) => {
+    await catchUpWithMajority(local, key);
     const dryRun = await applyIf(() => false, local, context, key, update);
-    if (!dryRun.isHeldBack) return;
+    if (!dryRun.isHeldBack) return true;
     const reservation = await local.replica.reservations.reserve(key, sinceMs);
-    if (reservation && (await createReserved(local, context, key, update, reservation))) return;
-    await sleep(timers, pauseMs + rng.below(pauseMs));
-  }
-  throw new Unavailable("contended", "a majority of the nodes did not reserve this key in time: try again");
+    return reservation !== null && createReserved(local, context, key, update, reservation);
+  });
 }
 
 /** Steps 3 and 4. Resolves with false if the reservation was too old, and nothing was written. */
@@ -116,16 +105,6 @@ async function isOnlyValue(local: LocalShard, context: Context, key: RowKey, wri
   return livesHere(local, key.bucket) && rivalsIn(row, written).length === 0;
 }
 
-/** A quorum read before anything is written. Rejects with Unavailable if no majority responds. */
-async function catchUpWithMajority(local: LocalShard, context: Context, key: RowKey): Promise<void> {
-  try {
-    await meetSession(local, context, placeOf(local, key));
-  } catch (error) {
-    if (problemOf(error)?.problem.type !== "level-not-met") throw error;
-    throw new Unavailable("level-not-met", "a majority of the nodes can't be reached, so the key was not created");
-  }
-}
-
 function hasCreatedValue({ row, dots }: WriteResult): boolean {
   return dots.some((dot) => row.cells.has(dotKey(dot)));
 }
@@ -145,9 +124,4 @@ function withdraw(
 ): Promise<WriteResult> {
   const ops = [{ path: [], removeAll: true } as const];
   return local.replica.write({ ...key, ops, seen: { dots }, author: caller.name, requestId });
-}
-
-function falseIfRefused(error: unknown): false {
-  if (!problemOf(error)) throw error;
-  return false;
 }

@@ -1,22 +1,27 @@
-import type { DotKey, Op, Row } from "../../../crdt/index.ts";
+import { BRINGS_VALUES, type DotKey, EMPTY_ROW, type Op, type Row } from "../../../crdt/index.ts";
 import { asReadPlainly } from "../../core/conflicts/hidden-values.ts";
-import { InputError } from "../../kernel/assert.ts";
+import { InputError, present } from "../../kernel/assert.ts";
+import { toHex } from "../../kernel/bytes.ts";
 import { hasFeature } from "../../kernel/features.ts";
 import { failedWith, type Span } from "../../kernel/span.ts";
 import type { ClientWrite, WriteResult } from "../../replica/api.ts";
-import { Unavailable } from "../../replica/api.ts";
+import { NoUniqueRecord, ReplacedRecord, Unavailable } from "../../replica/api.ts";
 import type { RowKey } from "../../storage/store.ts";
 import { isDurableAtOnce } from "../consistency/durability.ts";
+import { isCounting, writeLevel } from "../consistency/levels.ts";
 import { mustBeReadable } from "../consistency/readiness.ts";
 import { followSession } from "../consistency/write-order.ts";
 import type { Context } from "../context.ts";
 import type { LocalShard } from "../local-shard.ts";
+import { parseTags } from "../tokens/etag.ts";
 import { ACKS, type Ack, acknowledge, ackOf, outcomeOf, type RenderAck } from "./ack.ts";
 import { writeForClient } from "./client-writes.ts";
+import { BY_MAJORITY, catchUpWithMajority } from "./contention.ts";
 import { writeDerived } from "./derived-write.ts";
 import { mergePatchOps } from "./merge-patch.ts";
 import { seenAfter } from "./read-basis.ts";
 import { withoutUndone } from "./seen.ts";
+import { createUnique } from "./unique-create.ts";
 import { requestOf, termsOf, ttlOnlyGuard, type WriteOptions, type WriteTerms, withClaimMet } from "./write-terms.ts";
 
 // Writes one key at its replica: commits once per idempotency key, and then waits for the consistency level.
@@ -45,6 +50,10 @@ export function writeRecord<T>(local: LocalShard, context: Context, write: Write
 }
 
 function begin<T>(writing: Writing<T>): Promise<T> {
+  return writing.local.replica.owners.rules.isUnique(writing.write) ? writeUnique(writing) : beginChange(writing);
+}
+
+function beginChange<T>(writing: Writing<T>): Promise<T> {
   const { write } = writing;
   const { change } = write;
   if ("mergePatch" in change) return applyPatch(writing, change.mergePatch);
@@ -119,6 +128,48 @@ function ackFor({ local, write, terms }: Writing<unknown>, result: WriteResult):
     basis && !("mergePatch" in change) ? seenAfter({ ...basis, seen: terms.seen, ops: change }, result) : terms.seen;
   // A writer who is shown the value has seen as much as a reader.
   return ackOf(local, write, { result, recordView: view, seen: value ? "blind" : seen }, terms, value);
+}
+
+// ---- unique keys
+
+async function writeUnique<T>(writing: Writing<T>): Promise<T> {
+  const { local, write, terms } = writing;
+  const needsAbsence = (write.ifNoneMatch && parseTags(write.ifNoneMatch)) === "*" || sawNoRecord(terms.seen);
+  const ops = needsAbsence && write.ifMatch === undefined ? creatingOps(writing) : [];
+  if (ops.some((op) => "slot" in op && BRINGS_VALUES[op.slot.op])) return create(writing, ops);
+  try {
+    return await beginChange(writing);
+  } catch (error) {
+    if (!(error instanceof NoUniqueRecord || error instanceof ReplacedRecord)) throw error;
+    // The record that the writer means may not have arrived yet, but a majority has it.
+    await catchUpWithMajority(local, write);
+    return beginChange(writing);
+  }
+}
+
+const sawNoRecord = (seen: WriteTerms["seen"]): boolean => seen !== "blind" && "sawNoRecord" in seen;
+
+function creatingOps({ local, write: { bucket, key, change } }: Writing<unknown>): readonly Op[] {
+  if (!("mergePatch" in change)) return change;
+  const policy = local.policies.of(bucket, key);
+  return mergePatchOps(EMPTY_ROW, change.mergePatch, policy, local.config.limits.opsPerRequest).ops;
+}
+
+/** The contest replaces the write's condition. It recognizes its request by the idempotency key, so each creation gets one. */
+async function create<T>(writing: Writing<T>, ops: readonly Op[]): Promise<T> {
+  const { local, context, write, render } = writing;
+  const terms = { ...writing.terms, seen: "blind", guard: undefined, basis: undefined, retry: undefined } as const;
+  const request = requestOf(write, ops, terms);
+  const named = { ...context, idempotencyKey: context.idempotencyKey ?? toHex(local.env.secretBytes(16)) };
+  const idempotencyKey = present(local.idempotency.keyOf(named, terms.author, request), "the request has a name");
+  local.replica.owners.mustServe(write.bucket);
+  await mustBeReadable(local);
+  const outcome = await local.idempotency.once(idempotencyKey, ACKS, async () => {
+    const result = await createUnique(local, context, { ...request, idempotencyKey });
+    return outcomeOf(result, ackFor({ ...writing, terms }, result));
+  });
+  const awaited = isCounting(terms.awaited.name) ? terms.awaited : writeLevel(local, BY_MAJORITY, write.bucket);
+  return acknowledge(local, awaited, outcome, render);
 }
 
 // ---- merge patches

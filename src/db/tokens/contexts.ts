@@ -3,6 +3,7 @@ import {
   digestOfDots,
   hashKey,
   idOfDot,
+  incarnationsOf,
   lastDots,
   type Names,
   NO_NAMES,
@@ -39,6 +40,9 @@ const HOME_SEPARATOR = "~";
 const OTHER_HOME =
   "Starling-Context is from another home than this bucket's current one: read the record again, and send the new context";
 
+/** Precedes the incarnation at the end of a unique key's context. It needs no MAC: a writer could also send no context. */
+const INCARNATION_SEPARATOR = "!";
+
 const DOTS = 1;
 const VECTOR = 2;
 /** Dots, and the names that don't follow from them (context-names.ts). */
@@ -55,7 +59,7 @@ const NO_RECORD = 7;
 const NO_IDS: readonly number[] = [];
 
 /** What the writer had seen when it wrote with `Starling-Context` (ClientWrite.seen). */
-export type CausalContext =
+export type CausalContext = { readonly incarnation?: number } & (
   | {
       readonly dots: readonly Dot[];
       readonly names?: Names;
@@ -64,7 +68,8 @@ export type CausalContext =
       readonly unnamed?: Unnamed;
       readonly sawNoRecord?: true;
     }
-  | { readonly vector: VersionVector; readonly abridged?: Abridged };
+  | { readonly vector: VersionVector; readonly abridged?: Abridged }
+);
 
 type ListedContext = Extract<CausalContext, { readonly dots: unknown }>;
 
@@ -75,6 +80,7 @@ export interface ContextParts {
   readonly summaries?: ContextSummaries;
   /** The shard that creates and reads the tokens. If absent, the tokens are for the data that every node holds. */
   readonly shard?: { readonly number: number; readonly index: number };
+  readonly isUnique?: (key: RowKey) => boolean;
 }
 
 export class ContextTokens {
@@ -84,6 +90,7 @@ export class ContextTokens {
   readonly #summaries: ContextSummaries | undefined;
   /** The prefix of each context of a home, because a context's dots mean nothing in another home. Only its ids do. */
   readonly #home: string;
+  readonly #isUnique: ContextParts["isUnique"];
 
   constructor(key: SigningKey, parts: ContextParts) {
     const { number = 0, index = 0 } = parts.shard ?? {};
@@ -91,6 +98,7 @@ export class ContextTokens {
     this.#sha256 = parts.sha256;
     this.#salt = parts.salt;
     this.#summaries = parts.summaries;
+    this.#isUnique = parts.isUnique;
     this.#home = number === 0 ? "" : `${number - index}${HOME_SEPARATOR}`;
   }
 
@@ -102,7 +110,16 @@ export class ContextTokens {
    *  response needs it anyway
    *  @param read see `writeContextSummary` */
   ofRow(key: RowKey, row: Row, fingerprint?: string, read?: PartitionSeen): string | null {
-    return this.#withHomePrefix(this.#withoutSummary(key, row, fingerprint) ?? this.#withSummary(key, row, read));
+    const token = this.#withoutSummary(key, row, fingerprint) ?? this.#withSummary(key, row, read);
+    return this.#withIncarnation(this.#withHomePrefix(token), key, row);
+  }
+
+  /** Later updates replace the dots, so only the incarnation tells this record from one that is created after its delete. */
+  #withIncarnation(token: string | null, key: RowKey, row: Row): string | null {
+    const incarnation = this.#isUnique?.(key) ? incarnationsOf(row)[0] : undefined;
+    return token === null || incarnation === undefined
+      ? token
+      : token + INCARNATION_SEPARATOR + incarnation.toString(36);
   }
 
   #withSummary(key: RowKey, row: Row, read: PartitionSeen | undefined): string | null {
@@ -147,7 +164,7 @@ export class ContextTokens {
 
   /** A token for a client that knows only these cells of a row. Null if there are too many. */
   ofCells(key: RowKey, row: Row): string | null {
-    return this.#withHomePrefix(this.#listCells(key, row, !needsNames(row)));
+    return this.#withIncarnation(this.#withHomePrefix(this.#listCells(key, row, !needsNames(row))), key, row);
   }
 
   /** A token for a client that knows only these dots of a row. Null if there are too many: a vector would cover dots that the
@@ -174,6 +191,14 @@ export class ContextTokens {
 
   /** Reads a context token. Throws InputError `bad-context` for anything that no node of this cluster made for this key. */
   open(key: RowKey, token: string): CausalContext {
+    const at = token.indexOf(INCARNATION_SEPARATOR);
+    if (at < 0) return this.#open(key, token);
+    const incarnation = token.slice(at + 1);
+    if (!/^[0-9a-z]{1,11}$/.test(incarnation)) throw this.#signer.refusal();
+    return { ...this.#open(key, token.slice(0, at)), incarnation: Number.parseInt(incarnation, 36) };
+  }
+
+  #open(key: RowKey, token: string): CausalContext {
     const isOfHome = this.isOfThisHome(token);
     const text = token.slice(token.indexOf(HOME_SEPARATOR) + 1);
     const fingerprintAt = text.indexOf(FINGERPRINT_SEPARATOR);

@@ -1,5 +1,7 @@
 import {
+  type Cell,
   compareDots,
+  contestIn,
   type Dot,
   decodeRow,
   dotKey,
@@ -112,7 +114,7 @@ export class TombstoneGc {
     for await (const records of this.#read(due)) {
       await onStable(records, stableVectorOf);
       const withHidden = records.filter(({ row }) => garbageIn(row).hidden.length > 0);
-      const removals = withHidden.map((record) => removalOf(record, (row) => garbageIn(row).hidden));
+      const removals = withHidden.map((record) => removalOf(record, (row) => removableIn(row, stableVectorOf(record))));
       await writeInSteps(pipeline, removals);
       const nowMs = earliestNowMs();
       for (const { bucket, key, row } of records) {
@@ -177,6 +179,14 @@ export class TombstoneGc {
       );
     return changed;
   }
+}
+
+/** An award may still be outbid, and a value that it hides may belong to a higher award that hasn't arrived. Neither is
+ *  possible once all owners have both. */
+function removableIn(row: Row, stable: ReturnType<StableVectorOf>): readonly Cell[] {
+  const { hidden } = garbageIn(row);
+  const { award } = contestIn(row);
+  return !award || [award, ...hidden].every(({ dot }) => stable.covers(dot)) ? hidden : [];
 }
 
 function removalOf({ bucket, key }: RowKey, cellsIn: (row: Row) => readonly { readonly dot: Dot }[]): GcWrite {

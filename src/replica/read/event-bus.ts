@@ -1,5 +1,5 @@
 import type { Part } from "../../../crdt/index.ts";
-import { firstEndOf, isPresent, type Row } from "../../../crdt/index.ts";
+import { contestIn, firstEndOf, isPresent, type Row } from "../../../crdt/index.ts";
 import { isMarkKey } from "../../kernel/device-mark-keys.ts";
 import type { NodeId } from "../../kernel/ids.ts";
 import { nodeOfActor } from "../../kernel/ids.ts";
@@ -157,9 +157,9 @@ export class EventBus {
   }
 }
 
-/** True if a commit changes only the hidden cells of a deleted record. */
+/** True if a commit changes only the hidden cells of a deleted record, or adds a bid for an absent one. */
 function staysDeleted({ before, row }: WorkingRow): boolean {
-  return before.cells.size > 0 && !isPresent(before) && !isPresent(row);
+  return (before.cells.size > 0 || contestIn(row).openBids.length > 0) && !isPresent(before) && !isPresent(row);
 }
 
 /** The partitions in which this node wrote. */

@@ -1,4 +1,6 @@
 import { InputError } from "../../kernel/assert.ts";
+import { isMarkKey } from "../../kernel/device-mark-keys.ts";
+import type { RowKey } from "../../storage/store.ts";
 
 // A replica's local view of bucket settings, so that a write checks them without asking the control plane (I10).
 
@@ -7,6 +9,8 @@ export interface BucketRule {
   readonly type: string | null;
   readonly quotaBytes: number | null;
   readonly historyMs: number | null;
+  /** The prefixes of its unique keys. */
+  readonly unique?: readonly string[] | undefined;
   /** Why the bucket takes no values. `dropped`: it was encrypted, so a new bucket of its name must not begin
    *  unnoticed. */
   readonly closed: "dropping" | "dropped" | null;
@@ -62,6 +66,11 @@ export class BucketRules {
     const { withQuota, longestHistoryMs } = summaryOf(byBucket ?? new Map());
     this.withQuota = withQuota;
     this.longestHistoryMs = longestHistoryMs;
+  }
+
+  isUnique({ bucket, key }: RowKey): boolean {
+    const prefixes = this.byBucket?.get(bucket)?.unique;
+    return prefixes !== undefined && !isMarkKey(key) && prefixes.some((prefix) => key.startsWith(prefix));
   }
 
   usedBytes(bucket: string): number {

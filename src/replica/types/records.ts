@@ -72,6 +72,8 @@ export interface ClientWrite extends IdempotentWrite, Authorship {
   readonly stockOpening?: "at once";
   /** The paths of the bounded counters that earlier writes of the same atomic batch create in this record. */
   readonly newStocks?: readonly (readonly string[])[];
+  /** The write is a step in the creation of a unique key. */
+  readonly step?: ContestStep;
   readonly requestId?: string;
   /** The protocol has its own limit on the number of operations, so `limits.ops_per_request` doesn't apply. */
   readonly hasOwnOpsLimit?: true;
@@ -83,7 +85,7 @@ export interface ClientWrite extends IdempotentWrite, Authorship {
   readonly guard?: (
     row: Row,
     alike?: Iterable<Row>,
-    ends?: Pick<ReadResult, "expiresMs" | "phases" | "remainder">,
+    ends?: Pick<ReadResult, "expiresMs" | "phases" | "ended" | "remainder">,
     stored?: Row,
   ) => void;
   /** Validates the write's effect, inside the transaction. A request that was already applied is not validated
@@ -115,6 +117,13 @@ export interface ClientWrite extends IdempotentWrite, Authorship {
   readonly revise?: (current: CurrentRecord) => Pick<ClientWrite, "ops" | "life"> | null;
 }
 
+/** See db/records/unique-create.ts. `dots` are those of the contender's bid. Only `create` has operations. */
+export type ContestStep = { readonly round: number } & (
+  | { readonly kind: "bid"; readonly contender: ValueId | undefined }
+  | { readonly kind: "withdraw"; readonly dots: readonly Dot[] }
+  | { readonly kind: "award" | "create"; readonly dots: readonly Dot[]; readonly winners: readonly ValueId[] }
+);
+
 /** A record inside a transaction, after the earlier requests. */
 export interface CurrentRecord extends Pick<ReadResult, "row"> {
   readonly expiresMs: number | undefined;
@@ -136,6 +145,8 @@ export interface SeenNames {
   readonly unnamed?: Unnamed;
   /** The context is of a read that found no record. */
   readonly sawNoRecord?: true;
+  /** For a unique key: which of its records the reader saw. */
+  readonly incarnation?: ValueId;
 }
 
 /** Marks a view of a whole record that says nothing of its counts (write/unnamed-counts.ts). */

@@ -28,6 +28,7 @@ import { planExactly } from "./exact-plan.ts";
 import type { Author } from "./local-write.ts";
 import { besideDeletes, writableOf } from "./remainders.ts";
 import type { Transaction, WorkingRow } from "./transaction.ts";
+import { forUniqueKey } from "./unique-keys.ts";
 import { mustNotLeaveSeenCounts } from "./unnamed-counts.ts";
 
 // The planning step of a client's write (client-write.ts): which values its operations add, and which dots they remove.
@@ -39,6 +40,8 @@ export interface Plan extends Changes {
   readonly apart?: Changes;
   readonly lifetimes?: readonly Lifetime[];
   readonly sureMs?: number | undefined;
+  /** Set for a unique key, whose values always name their incarnations. */
+  readonly incarnations?: readonly number[];
 }
 
 export interface PlannedWrite {
@@ -60,7 +63,8 @@ export function planWrite(
   if (input.keepsHidden) input = keepingHidden(batch, working, input, ttlOptions.nowMs);
   if (input.retry)
     input = sparingNewer(expiryFilter.show(working.row, ttlOptions.nowMs).row, input, input.retry, maxDriftMs);
-  const plan = besideDeletes(batch, working.row, input, planOf(batch, working, input, author, ttlOptions));
+  const usual = besideDeletes(batch, working.row, input, planOf(batch, working, input, author, ttlOptions));
+  const plan = forUniqueKey(batch, working.row, request, usual, ttlOptions.nowMs);
   return request.idempotencyKey ? sharedWith(batch, working.row, plan, request) : { plan };
 }
 
@@ -115,7 +119,9 @@ function planOf(
   if (seen !== "blind" && request.seenCounts)
     seen.push(...dotsOfSeenShares(expiryFilter.show(row, ttlOptions.nowMs).row, request.seenCounts));
   const planWith = (exactOps: typeof ops, known: Seen): ReturnType<typeof planRecord> =>
-    refusingTooManyLifetimes(() => planRecord(writableOf(row, ops), exactOps, known, actor, ttlOptions));
+    refusingTooManyLifetimes(() =>
+      planRecord(writableOf(row, ops, request.step !== undefined), exactOps, known, actor, ttlOptions),
+    );
   const here = batch.stateNow(place.partition).vector;
   const next = { actor, seq: here.seq(actor) + 1 };
   mustNotLeaveSeenCounts(request, row, shown);

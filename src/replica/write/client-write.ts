@@ -9,6 +9,7 @@ import {
   observeHlc,
   type Stamp,
   type TtlOptions,
+  withIncarnations,
   withLifetimes,
   withSureTime,
 } from "../../../crdt/index.ts";
@@ -119,14 +120,16 @@ function entryOf(batch: Transaction, working: WorkingRow, request: ClientWrite, 
 function stampFor(
   batch: Transaction,
   working: WorkingRow,
-  { adds, lifetimes, sureMs }: Plan,
+  { adds, lifetimes, sureMs, incarnations }: Plan,
   author: Author,
   request: ClientWrite,
 ): Stamp {
   let floor = batch.hlc;
   for (const { stamp } of cellsAfter(working.row, floor))
     if (compareHlc(stamp.hlc, floor) > 0) floor = observeHlc(floor, stamp.hlc, batch.wallMs, batch.context.maxDriftMs);
-  const stamp = stampInRecord(batch, working, author.stampOf(floor), adds, author, request);
+  const stamp = incarnations
+    ? withIncarnations(author.stampOf(floor), incarnations)
+    : stampInRecord(batch, working, author.stampOf(floor), adds, author, request);
   if (!lifetimes) return stamp;
   const next = { actor: author.actor, seq: nextSeq(batch, working, author.actor) };
   return withLifetimes(withSureTime(stamp, sureMs), adds, lifetimes, () => idOfWrite(request, next));

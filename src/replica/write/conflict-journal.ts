@@ -1,5 +1,14 @@
 import type { Cell, DotKey, Entry, Life, Row, Stamp, TakenStock } from "../../../crdt/index.ts";
-import { compareDots, decodeRow, dotKey, encodeRow, parseDotKey, splitCell } from "../../../crdt/index.ts";
+import {
+  compareDots,
+  contestIn,
+  decodeRow,
+  displacedIn,
+  dotKey,
+  encodeRow,
+  parseDotKey,
+  splitCell,
+} from "../../../crdt/index.ts";
 import { type Conflict, conflictId, conflictsOf } from "../../core/conflicts/conflict.ts";
 import { isDelete } from "../../core/conflicts/deleted-records.ts";
 import { fromBase64Url, fromUtf8, toBase64Url, utf8 } from "../../kernel/bytes.ts";
@@ -126,6 +135,26 @@ export function takenRecord(sha256: Sha256, keyHash: Uint8Array, taken: TakenSto
     lost: [],
     by: writerOf(tombstone.stamp),
     taken: { path, amount: String(amount), seen: String(seen), changes },
+  };
+  return utf8(JSON.stringify(body));
+}
+
+/** The journal's record of the values that an award hides since this change (crdt/awards.ts). Null if there are none. */
+export function displacedRecord(sha256: Sha256, keyHash: Uint8Array, before: Row, after: Row): Uint8Array | null {
+  const { award } = contestIn(after);
+  if (!award) return null;
+  const known = new Set(displacedIn(before).map(({ dot }) => dotKey(dot)));
+  const gone = displacedIn(after).filter(({ dot }) => !known.has(dotKey(dot)));
+  const { cells, dropped } = encodeWithinLimit(gone);
+  if (gone.length === 0) return null;
+  const body: JournalBody = {
+    event: "settled",
+    before: conflictId(sha256, keyHash, [{ cells: [award, ...gone] }]),
+    id: null,
+    lost: [],
+    ...(cells !== null && { cells }),
+    ...(dropped > 0 && { dropped }),
+    by: { ...writerOf(award.stamp), reason: "the key is unique, and another record has it" },
   };
   return utf8(JSON.stringify(body));
 }

@@ -17,7 +17,7 @@ import { conflictIndexEntryOf } from "../../core/conflicts/index-entry.ts";
 import type { Sha256 } from "../../kernel/hashing.ts";
 import { type NodeId, nodeOfActor } from "../../kernel/ids.ts";
 import type { Commit, RowKey } from "../../storage/store.ts";
-import { type ConflictState, conflictState, journalRecord, takenRecord } from "./conflict-journal.ts";
+import { type ConflictState, conflictState, displacedRecord, journalRecord, takenRecord } from "./conflict-journal.ts";
 
 // Tracks conflicts inside a transaction, so that their index and journal commit together with the rows (I7).
 
@@ -73,6 +73,8 @@ export class ConflictTracker {
     for (const taken of takenBy(old, becomes, entry))
       this.#records.push({ key: { bucket, key }, body: takenRecord(this.#sha256, keyHash, taken) });
     if (old.cells.size < 2 && becomes.cells.size < 2) return; // most rows
+    const displaced = displacedRecord(this.#sha256, keyHash, old, becomes);
+    if (displaced) this.#records.push({ key: { bucket, key }, body: displaced });
     const known = this.#tracked.get(id);
     if (entry && !known?.is.id && staysConflictFree(old, becomes, entry.adds)) return;
     if (!known?.is.id && mayHide(becomes) && !mayConflict(old) && !mayConflict(becomes)) return;

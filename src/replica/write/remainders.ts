@@ -7,6 +7,7 @@ import {
   type IdRange,
   idOfDot,
   isPresent,
+  isValue,
   memberOf,
   type Row,
   removesAllBelow,
@@ -56,9 +57,11 @@ function sawEarlierVersion({ named, seen }: ClientWrite, { content, stamp }: Cel
   return dots.some(hasSeen(seen)) || [...(stamp.lifetimes ?? []), ...dots.map(idOfDot)].some(isNamed);
 }
 
-/** The row that the operations are planned on. A patched value that a delete hides must not refuse the creation of a map. */
-export function writableOf(row: Row, ops: ClientWrite["ops"]): Row {
+/** The row that the operations are planned on. A patched value that a delete hides must not refuse the creation of a map.
+ *  @param isNewRecord the write must continue nothing of a remainder */
+export function writableOf(row: Row, ops: ClientWrite["ops"], isNewRecord: boolean): Row {
   const writable = withoutHidden(row);
+  if (isNewRecord && deletesOver(row).length > 0) return filterRow(writable, (cell) => !isValue(cell));
   if (deletesOver(row).length === 0 || ops.some(replacesRecord)) return writable;
   return filterRow(writable, ({ path, content }) => path.length > 0 || content.kind !== "register");
 }

@@ -91,7 +91,7 @@ export interface TransactionContext {
   readonly maxDriftMs: number;
   readonly owners: Pick<
     ReplicaSet,
-    "self" | "regions" | "mustTake" | "isFollower" | "requiredFields" | "rules" | "others" | "mayBeMore"
+    "self" | "regions" | "mustTake" | "isFollower" | "requiredFields" | "rules" | "others" | "mayBeMore" | "past"
   >;
   readonly expiryFilter: ExpiryFilter;
   readonly folds: Pick<FoldSchedule, "grew" | "hasEnded">;

@@ -1,16 +1,6 @@
 // npm run -s sim:redis -- A..B
 
+import { tallySeeds } from "../../sim/tally-seeds.ts";
 import { liveWithRedis } from "./life.ts";
 
-const [first = 1, last = first] = (process.argv[2] ?? "1..100").split("..").map(Number);
-const totals: Record<string, number> = {};
-let failed = 0;
-for (let seed = first; seed <= last; seed++)
-  try {
-    for (const [what, count] of Object.entries(await liveWithRedis(seed))) totals[what] = (totals[what] ?? 0) + count;
-  } catch (error) {
-    failed += 1;
-    console.log(`seed ${seed} FAILED: ${error instanceof Error ? error.message : error}`);
-  }
-console.log(`${last - first + 1} seeds, ${failed} failed, ${JSON.stringify(totals)}`);
-process.exitCode = Number(failed > 0);
+await tallySeeds(liveWithRedis);

@@ -13,7 +13,8 @@ const PATH = "/v1/buckets/{bucket}";
 /** The routes that create, list, change and drop buckets. */
 export function bucketRoutes(api: Api): Route[] {
   const list = "Lists the buckets that were created or have records, with their settings, homes, records and bytes";
-  const put = 'Creates a bucket, or changes its type, quota, history or ttl. With `If-Match: "0"` it only creates';
+  const put =
+    'Creates a bucket, or changes its type, quota, history, ttl or unique prefixes. With `If-Match: "0"` it only creates';
   return [
     {
       ...get("/v1/buckets", list, (call) => listBuckets(api, call)),

@@ -20,6 +20,10 @@ const settings = {
   history: z.string().nullable().openapi({
     description: "The minimum time for which the history of the bucket's keys is kept, if the log has space: 12h, 30d.",
   }),
+  unique: z.array(z.string()).nullable().openapi({
+    description:
+      'The prefixes of the unique keys, such as `["email/"]`. A majority of the replicas decides who creates such a key. The list replaces the previous one.',
+  }),
 };
 
 export const settingsRequest = z.strictObject(settings).partial().openapi("BucketSettings", {

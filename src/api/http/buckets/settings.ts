@@ -1,8 +1,10 @@
 import type { z } from "@hono/zod-openapi";
-import { type Bucket, bucketName } from "../../../core/metadata/schemas.ts";
+import { GATEWAY_BUCKETS } from "../../../core/metadata/gateway-buckets.ts";
+import { type Bucket, bucketName, bucketSettingsSchema } from "../../../core/metadata/schemas.ts";
 import type { ControlState } from "../../../core/metadata/state.ts";
 import { check, parseTtlMs, TTL_MS_MAX, type View } from "../../../db/api.ts";
 import { InputError } from "../../../kernel/assert.ts";
+import { compareText } from "../../../kernel/bytes.ts";
 import { ProblemError } from "../../../kernel/problem-error.ts";
 import { formatDuration, formatSize, parseDurationMs, parseSizeBytes } from "../../../runtime/config/units.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";
@@ -18,7 +20,7 @@ import {
 } from "../handler/control.ts";
 import { settingsRequest } from "./schemas.ts";
 
-// The handlers that read and change a bucket's settings: TTL, type, quota and history.
+// The handlers that read and change a bucket's settings: TTL, type, quota, history and unique keys.
 
 export const BUCKET_TTL_MS_MIN = 1_000;
 /** The most attempts to propose a change while concurrent changes of the same bucket win. */
@@ -28,7 +30,7 @@ type Settings = Omit<Bucket, "bucket" | "version">;
 const NONE: Settings = { type: null, requiresContext: false, quotaBytes: null, historyMs: null };
 
 export function settingsView(bucket: string, version: number, settings: Settings = NONE): Record<string, View> {
-  const { ttlMs, type, quotaBytes, historyMs } = settings;
+  const { ttlMs, type, quotaBytes, historyMs, unique = null } = settings;
   return {
     bucket,
     version,
@@ -36,6 +38,7 @@ export function settingsView(bucket: string, version: number, settings: Settings
     type,
     quota: quotaBytes === null ? null : formatSize(quotaBytes),
     history: historyMs === null ? null : formatDuration(historyMs),
+    unique,
   };
 }
 
@@ -67,7 +70,7 @@ export async function deleteBucketSettings(api: Api, call: HttpRequest, name: st
   return new Response(null, { status: 204, headers: { ...baseHeaders(api, call), etag: versionTag(version) } });
 }
 
-function changeOf({ ttl, type, quota, history }: z.infer<typeof settingsRequest>): (old: Settings) => Settings {
+function changeOf({ ttl, type, quota, history, unique }: z.infer<typeof settingsRequest>): (old: Settings) => Settings {
   const ttlMs = typeof ttl === "string" ? parseTtlMs(ttl) : ttl;
   if (ttlMs && ttlMs < BUCKET_TTL_MS_MIN)
     throw new InputError("bad-ttl", "a bucket's ttl must be between 1s and 3650d");
@@ -76,9 +79,18 @@ function changeOf({ ttl, type, quota, history }: z.infer<typeof settingsRequest>
     ...(quota !== undefined && { quotaBytes: quota === null ? null : parseSizeBytes(quota) }),
     ...(history !== undefined && { historyMs: history === null ? null : parseHistoryMs(history) }),
   };
-  return ({ ttlMs: oldTtlMs, ...old }) => {
+  const prefixes = unique?.length
+    ? check(bucketSettingsSchema.shape.unique, [...new Set(unique)].sort(compareText), "bad-settings")
+    : null;
+  return ({ ttlMs: oldTtlMs, unique: oldUnique, ...old }) => {
     const next = ttlMs === undefined ? oldTtlMs : ttlMs;
-    return { ...old, ...named, ...(typeof next === "number" && { ttlMs: next }) };
+    const nextUnique = unique === undefined ? oldUnique : prefixes;
+    return {
+      ...old,
+      ...named,
+      ...(typeof next === "number" && { ttlMs: next }),
+      ...(nextUnique && { unique: nextUnique }),
+    };
   };
 }
 
@@ -108,6 +120,7 @@ async function commitSettings<Next extends Settings | null>(
     const { quotaBytes, historyMs } = settings ?? NONE;
     // Both use disk space on the nodes, so changing them needs the `admin` right, not only `policy`.
     if (quotaBytes !== old.quotaBytes || historyMs !== old.historyMs) call.caller.must("admin", bucket);
+    if (settings?.unique?.some((prefix) => !old.unique?.includes(prefix))) await mustAllowUnique(api, state, bucket);
     try {
       return [await commitChange(api, call, { kind: "set-bucket", bucket, settings }, version), settings];
     } catch (error) {
@@ -116,4 +129,15 @@ async function commitSettings<Next extends Settings | null>(
       state = await api.plane.read(timeoutOf(call));
     }
   }
+}
+
+/** A member that doesn't know of a unique prefix would create its keys without a majority. */
+async function mustAllowUnique(api: Api, state: ControlState, bucket: string): Promise<void> {
+  const gateway = GATEWAY_BUCKETS.get(bucket);
+  if (gateway)
+    throw new InputError(
+      "gateway-bucket",
+      `bucket ${bucket} is reserved for ${gateway.name}, and can't have unique keys`,
+    );
+  await api.db.drops.mustReachAll(state, bucket, "a new unique prefix needs every member, since each must enforce it");
 }

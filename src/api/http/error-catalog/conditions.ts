@@ -12,6 +12,24 @@ export const CONDITIONS_ERRORS: ErrorSubject = {
           remedy: "Read the record again, and decide whether to retry.",
         },
         {
+          type: "key-taken",
+          status: [409],
+          cause: "The key is [unique](../build/unique-keys.md), and another request has created its record.",
+          remedy: "Choose another key. To try this key again after a delete, use a new `Idempotency-Key`.",
+        },
+        {
+          type: "unique-key",
+          status: [409],
+          cause: "The key is unique. It has no record to update, or this kind of write can't keep it unique.",
+          remedy: "Create the record in a request of its own, with `If-None-Match: *`.",
+        },
+        {
+          type: "record-replaced",
+          status: [409],
+          cause: "The key is unique, and the write's context is not of its current record.",
+          remedy: "Read the record again, and check whether it is still the one that you mean.",
+        },
+        {
           type: "bad-etag",
           status: [400],
           cause: "A condition header is malformed, or not allowed on this request.",

@@ -101,11 +101,11 @@ function rulesByHome(state: ControlState): RulesByHome {
     ...dropped,
     ...(state.drops ?? []).map((drop) => drop.bucket),
   ])) {
-    const { type = null, quotaBytes = null, historyMs = null } = state.buckets.get(bucket) ?? {};
+    const { type = null, quotaBytes = null, historyMs = null, unique } = state.buckets.get(bucket) ?? {};
     const closed = dropOf(state, bucket) ? "dropping" : dropped.has(bucket) ? "dropped" : null;
-    if (type === null && quotaBytes === null && historyMs === null && closed === null) continue;
+    if (type === null && quotaBytes === null && historyMs === null && closed === null && !unique) continue;
     const home = homeOf(state, bucket)?.home ?? EVERYWHERE_NAME;
-    homes.set(home, (homes.get(home) ?? new Map()).set(bucket, { type, quotaBytes, historyMs, closed }));
+    homes.set(home, (homes.get(home) ?? new Map()).set(bucket, { type, quotaBytes, historyMs, unique, closed }));
   }
   return homes;
 }

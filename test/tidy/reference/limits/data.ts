@@ -1,4 +1,5 @@
 import * as atomicGroup from "../../../../crdt/atomic-group.ts";
+import * as awards from "../../../../crdt/awards.ts";
 import * as crdtEntry from "../../../../crdt/entry.ts";
 import * as exactRemoval from "../../../../crdt/exact-removal.ts";
 import * as crdtPath from "../../../../crdt/path.ts";
@@ -245,6 +246,9 @@ snapshots, it is the records of one leaf, of which a replica has 65,536.`,
         "`replication.journal_max_bytes`",
       ],
       ["prefixes with a policy, per bucket", count(metadataSchemas.MAX.prefixes)],
+      ["fields that a policy names", count(metadataSchemas.MAX.policyFields)],
+      ["unique prefixes, per bucket", count(metadataSchemas.MAX.prefixes)],
+      ["interrupted creations of one unique key whose retries learn that they have lost", count(awards.LOSERS_MAX)],
       ["previous policies kept", count(metadataSchemas.MAX.policyHistory)],
       [
         "what `json-merge` compares in one value",

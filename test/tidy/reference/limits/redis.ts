@@ -20,7 +20,7 @@ import * as prelude from "../../../../src/api/redis/scripts/prelude.ts";
 import * as scriptsSource from "../../../../src/api/redis/scripts/source.ts";
 import * as transaction from "../../../../src/api/redis/transaction.ts";
 import * as watchedKeys from "../../../../src/api/redis/watched-keys.ts";
-import * as majorityCreate from "../../../../src/db/records/majority-create.ts";
+import * as contention from "../../../../src/db/records/contention.ts";
 import * as requestBudget from "../../../../src/db/request-budget.ts";
 import * as memorySizes from "../../../../src/kernel/memory-sizes.ts";
 import * as grantor from "../../../../src/replica/reservations/grantor.ts";
@@ -177,7 +177,7 @@ export const REDIS: readonly Section[] = [
       [
         "keys that a replica has reserved for [`SET NX`](../protocols/redis.md)",
         `${count(grantor.RESERVATIONS_MAX)}, each for up to ${seconds(grantor.LEASE_MS)}`,
-        `the command waits for up to ${seconds(majorityCreate.PATIENCE_MS)}; \`UNAVAILABLE contended\``,
+        `the command waits for up to ${seconds(contention.PATIENCE_MS)}; \`UNAVAILABLE contended\``,
       ],
       [
         "reservations that a replica has requested from one other replica",
