@@ -11,7 +11,10 @@ interface ShardMap {
   readonly version: number;
   readonly seed: number;
   readonly together: string | null;
+  readonly segment?: number;
   readonly shards: readonly (readonly { readonly node: string; readonly region: string }[])[];
+  /** Replaces the other members if the home groups keys by a later segment than the first. */
+  readonly bySegment?: Omit<ShardMap, "version" | "bySegment">;
 }
 
 interface Bucket {
@@ -56,8 +59,9 @@ export class Routes {
   holdersOf({ bucket, key }: Place, urls: readonly string[]): string[] {
     const map = this.#buckets.get(bucket)?.map;
     if (!map || isWithin(ROUND_MS, this.#pausedMs)) return [];
-    const { seed, together, shards } = map;
-    const hash = hashOf(seed, together === null ? `${bucket}\0${key}` : `\0${key.split(together, 1)[0]}`);
+    const { seed, together, segment = 1, shards } = map;
+    const hashed = together === null ? `${bucket}\0${key}` : `\0${key.split(together, segment)[segment - 1] ?? key}`;
+    const hash = hashOf(seed, hashed);
     const nearest = urls.map((url) => this.#nodes.get(url)).find(Boolean);
     const near = (shards[hash % shards.length] ?? []).filter(({ region }) => region === nearest?.region);
     // The lowest 8 bits have chosen the shard.
@@ -126,7 +130,8 @@ export class Routes {
 /** Never rejects: without a new map, the old one stays. */
 async function fetchMap(bucket: Bucket, send: () => Promise<Response>): Promise<void> {
   try {
-    const map = (await (await send()).json()) as ShardMap;
+    const body = (await (await send()).json()) as ShardMap;
+    const map = { ...body, ...body.bySegment };
     if (!map.shards.every((holders) => holders.every(({ node }) => node))) return;
     bucket.map = map;
     bucket.mapMs = Date.now();

@@ -22,6 +22,7 @@ interface SetOptions extends ConfirmOptions {
   readonly shards?: string;
   readonly outside?: string;
   readonly together?: string;
+  readonly segment?: string;
   readonly wait?: boolean;
   readonly reason?: string;
 }
@@ -147,6 +148,10 @@ function setCommand(): Command {
       new Option("--outside <how>", "what nodes of other regions do with a request").choices(["send-on", "refuse"]),
     )
     .option("--together <text>", "keys that are equal up to this text share a shard, such as /. It can't change")
+    .option(
+      "--segment <n>",
+      "with --together as the separator, keys share a shard if this segment is equal; 1 by default. It can't change",
+    )
     .option(...DRY_RUN)
     .option(...YES)
     .option("--no-wait", "return as soon as a resharding has begun")
@@ -156,6 +161,7 @@ function setCommand(): Command {
     command,
     ["keep buckets in the EU", "home set eu --regions eu=3 --buckets eu- --outside refuse"],
     ["more data than fits on one disk", "home set large --regions eu=2,us=2 --buckets events --shards 64"],
+    ["keep each tenant in one shard", "home set app --regions eu=3 --buckets app --together / --segment 2"],
     ["more shards for a home that has grown", "home set eu --shards 64"],
     ["preview adding a region", "home set eu --regions eu=3,us=1 --dry-run"],
   );
@@ -203,10 +209,12 @@ function showTrial(context: Context, verdict: string, trial: Consequences & Move
   });
 }
 
-function requestOf({ regions, buckets, shards, outside, together }: SetOptions): object {
+function requestOf({ regions, buckets, shards, outside, together, segment }: SetOptions): object {
   const splitList = (text: string): string[] => text.split(",").flatMap((item) => item.trim() || []);
   if (shards !== undefined && !/^\d{1,6}$/.test(shards))
     throw new CliError(EXIT.usage, "--shards must be a number, such as 16");
+  if (segment !== undefined && !/^\d{1,6}$/.test(segment))
+    throw new CliError(EXIT.usage, "--segment must be a number, such as 2");
   return {
     ...(regions !== undefined && { regions: copiesOf(splitList(regions)) }),
     // `home ls` prints a star after each prefix.
@@ -216,6 +224,7 @@ function requestOf({ regions, buckets, shards, outside, together }: SetOptions):
     ...(shards !== undefined && { shards: Number(shards) }),
     ...(outside !== undefined && { outside }),
     ...(together !== undefined && { together: together === NONE ? null : together }),
+    ...(segment !== undefined && { segment: Number(segment) }),
   };
 }
 

@@ -7,6 +7,7 @@ import {
   homeOf,
   SHARDS_OF_HOME_MAX,
 } from "../../core/metadata/homes.ts";
+import { groupOf } from "../../core/metadata/key-groups.ts";
 import { homeNamed } from "../../core/metadata/resharding.ts";
 import { type ControlState, sorted } from "../../core/metadata/state.ts";
 import { isMarkKey, shardIndexOfMark } from "../../kernel/device-mark-keys.ts";
@@ -65,7 +66,7 @@ export function shardIn(home: Readonly<Home>, hashing: Hashing, key: RowKey): Sh
 }
 
 function indexIn(
-  home: Pick<Home, "shards" | "together" | "publicHash">,
+  home: Pick<Home, "shards" | "together" | "segment" | "publicHash">,
   { sha256, salt }: Hashing,
   { bucket, key }: RowKey,
 ): number {
@@ -73,9 +74,8 @@ function indexIn(
   if (isMarkKey(key)) return shardIndexOfMark(key) % home.shards;
   const slot = taggedSlotOf(key);
   if (slot !== null) return slot % home.shards;
-  const { together } = home;
-  const scope = together === null ? bucket : "";
-  const name = together === null ? key : (key.split(together, 1)[0] ?? "");
+  const scope = home.together === null ? bucket : "";
+  const name = groupOf(home, key);
   if (home.publicHash) return publicHashOf(publicSeedOf(sha256, salt), scope, name) % home.shards;
   // The first four bytes of the secret hash choose a key's partition, so the fifth chooses its shard.
   return ((hashKey(sha256, salt, scope, name)[4] ?? 0) * home.shards) >> 8;
@@ -85,7 +85,7 @@ function indexIn(
 export function markIndexOf(map: HomeMap, hashing: Hashing, key: RowKey): number {
   const home = homeOf(map, key.bucket);
   if (home && home.shards > 1 && !home.publicHash) return indexIn(home, hashing, key);
-  return indexIn({ shards: SHARDS_OF_HOME_MAX, together: home?.together ?? null, publicHash: true }, hashing, key);
+  return indexIn({ together: null, ...home, shards: SHARDS_OF_HOME_MAX, publicHash: true }, hashing, key);
 }
 
 /** The hash tag that puts another record into this key's shard; "" without a home. With the public hash it fits any number of shards. */

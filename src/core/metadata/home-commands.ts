@@ -14,6 +14,7 @@ import {
   SHARDS_MAX,
   SHORT_SHARD_NUMBER_MAX,
 } from "./homes.ts";
+import { isSameGrouping } from "./key-groups.ts";
 import { hadRule } from "./old-levels.ts";
 import { refuse } from "./refusals.ts";
 import { generationsOf, homeNamed, reshardingOf } from "./resharding.ts";
@@ -34,12 +35,12 @@ export function setHome(state: ControlState, command: CommandOf<"set-home">, ver
     return remapped(withHomes(state, others, version), version);
   }
   mustBeValid(state, name, settings);
-  if (old && (settings.shards !== old.shards || settings.together !== old.together))
+  if (old && (settings.shards !== old.shards || !isSameGrouping(settings, old)))
     refuse(
       "home-fixed",
-      settings.together === old.together
+      isSameGrouping(settings, old)
         ? `the shards of home ${name} can't change without a resharding`
-        : `\`together\` of home ${name} can't change, because it determines each key's shard: create another home, and move the buckets there`,
+        : `\`${settings.together === old.together ? "segment" : "together"}\` of home ${name} can't change, because it determines each key's shard: create another home, and move the buckets there`,
     );
   const homes = old
     ? withSettings(state, name, settings, version)
@@ -81,7 +82,9 @@ function mustBeUnreferenced({ pins, moves }: ControlState, name: string): void {
     refuse("home-in-use", `bucket ${pin.bucket} was moved to home ${nameOfHome(name)}: move it to another home first`);
 }
 
-function mustBeValid(state: ControlState, name: string, { buckets, regions }: HomeSettings): void {
+function mustBeValid(state: ControlState, name: string, { buckets, regions, together, segment }: HomeSettings): void {
+  if (segment !== undefined && together === null)
+    refuse("bad-home", "`segment` needs `together`, the text that separates the segments of a key, such as /");
   if (new Set(regions.map(({ region }) => region)).size < regions.length)
     refuse("bad-home", "a region is named twice: name each region once");
   for (const other of sorted(state.homes)) {

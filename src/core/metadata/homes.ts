@@ -56,6 +56,13 @@ export const homeSettingsSchema = z.strictObject({
 });
 export type HomeSettings = z.infer<typeof homeSettingsSchema>;
 
+/** `segment` as users give it. The first segment is stored as none. */
+export const givenSegment = z.int().min(1).max(MAX.segment);
+
+export function storedSegment(segment: number | undefined): Pick<HomeSettings, "segment"> {
+  return segment === undefined || segment === 1 ? {} : { segment };
+}
+
 export const nodesSchema = z.array(name).max(MAX.owners);
 
 /** `since` is the version in which the change began. It distinguishes this change from an earlier one of the same node. */

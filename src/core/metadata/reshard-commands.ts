@@ -4,6 +4,7 @@ import { isWithinHome, nameOfHome } from "./generations.ts";
 import { withHomes } from "./holder-commands.ts";
 import { newGeneration, remapped } from "./home-commands.ts";
 import { type Home, homeOf, RETIRED_MAX, type Resharding, type Sharding } from "./homes.ts";
+import { groupingOf } from "./key-groups.ts";
 import { beginMove, cancelMove, mustBeChecked } from "./move-commands.ts";
 import { PINS_MAX } from "./moves.ts";
 import { refuse } from "./refusals.ts";
@@ -22,10 +23,10 @@ export function reshard(state: ControlState, command: CommandOf<"reshard">, vers
   if (resharding) return reverse(state, resharding, command, version);
   if (old.holders.some(({ awaitsRestore }) => awaitsRestore))
     refuse("wrong-state", `shards of home ${name} wait for \`starling restore --shards\``);
-  const { regions, outside, together } = old;
+  const { regions, outside } = old;
   const to = `${name}_${reshardings + 1}`;
   const made = { home: to, holders: command.holders, ...(shards > 1 && { publicHash: true as const }) };
-  const next = newGeneration(state, made, { buckets: [], regions, shards, outside, together }, version);
+  const next = newGeneration(state, made, { buckets: [], regions, shards, outside, ...groupingOf(old) }, version);
   const withBoth = withHomes(state, new Map(state.homes).set(to, next), version);
   const begun = { from: old.home, to, since: version, startedAtMs: atMs };
   return withSharding(withBoth, { resharding: begun, reshardings: reshardings + 1 });

@@ -1,5 +1,6 @@
 import { shardIn } from "../../cluster/placement/shard-map.ts";
 import { namesOfHomes } from "../../core/metadata/generations.ts";
+import { type Grouping, groupingOf, groupText } from "../../core/metadata/key-groups.ts";
 import { homeNamed } from "../../core/metadata/resharding.ts";
 import { ProblemError } from "../../kernel/problem-error.ts";
 import { Unavailable } from "../../replica/api.ts";
@@ -37,15 +38,22 @@ export function mustBeTogether(
       "bucket-closed",
       `${what} must be in one shard, but home ${home} is being resharded: ${places.join(", and ")}. Nothing was written: try again`,
     );
-  const together = staying?.together ?? null;
-  const advice =
-    together === null
-      ? 'Keep their buckets in one home that has one shard, or that has the setting `together`: with "together": "/", keys that are equal up to the first / share a shard'
-      : `Home ${home} has "together": ${JSON.stringify(together)}, so give these keys the same beginning, up to the first ${together}`;
+  const grouping = groupingOf(staying ?? { together: null });
+  const advice = adviceFor(home, grouping);
   const outcome = idempotencyKey
     ? "Nothing was written now, but an earlier request with this Idempotency-Key may have been applied before the keys were moved apart"
     : "Nothing was written";
   throw new ProblemError("apart", `${what} must be in one shard, but ${places.join(", and ")}. ${outcome}. ${advice}`, {
-    members: { keys: named, together },
+    members: { keys: named, ...grouping },
   });
+}
+
+/** The keys of a declaration begin with their kind, so they can share only a later segment. */
+function adviceFor(home: string, grouping: Grouping): string {
+  const bySecond = '"together": "/" and "segment": 2, where ticket/acme/1 and comment/acme/1 share a shard';
+  if (grouping.together === null)
+    return `Keep their buckets in one home that has one shard, or in a home that groups keys, such as one with ${bySecond}`;
+  const rule = `Home ${home} has "together": ${JSON.stringify(grouping.together)}, so these keys need ${groupText(grouping)}`;
+  if (grouping.segment !== undefined) return rule;
+  return `${rule}. If keys begin with their kind, move the bucket to a home with ${bySecond}`;
 }

@@ -2,6 +2,7 @@ import { Moved } from "../../cluster/placement/rpc/shard-rpc.ts";
 import { EVERYWHERE, type Shard, shardsOfBucket } from "../../cluster/placement/shard-map.ts";
 import { nameOfHome } from "../../core/metadata/generations.ts";
 import { homeOf, isInside } from "../../core/metadata/homes.ts";
+import { isOneGroup } from "../../core/metadata/key-groups.ts";
 import type { ControlState } from "../../core/metadata/state.ts";
 import { InputError, present } from "../../kernel/assert.ts";
 import { fromBase64Url, Reader, toBase64Url, Writer } from "../../kernel/bytes.ts";
@@ -107,14 +108,14 @@ export async function whileUnmoved<T>(router: Router, read: (state: ControlState
   return retryIfMoved(once);
 }
 
-/** The shards that can have keys with this prefix: only one, if the prefix contains the home's `together` or a hash tag. */
+/** The shards that can have keys with this prefix: only one, if the prefix contains the whole segment by which the home groups keys, or a hash tag. */
 export function shardsOfPrefix(router: Router, bucket: string, prefix: string): Shard[] {
   const { state } = router.everywhere.plane;
   if (!state) return [EVERYWHERE];
-  const together = homeOf(state, bucket)?.together ?? null;
+  const home = homeOf(state, bucket);
   const isOne = mayHaveHashTags(prefix)
     ? prefix.endsWith("/") && taggedSlotOf(prefix) !== null
-    : together !== null && prefix.includes(together);
+    : home !== null && isOneGroup(home, prefix);
   return isOne ? [router.shardOf({ bucket, key: prefix })] : shardsOfBucket(state, bucket);
 }
 

@@ -44,7 +44,7 @@ function nodesOf(c: SimCluster, key: string): [string, string, string] {
   return [...holds, ...c.names.filter((name) => !holds.includes(name))] as [string, string, string];
 }
 
-it.each([{}, { together: "/" }])(
+it.each([{}, { together: "/" }, { together: "/", segment: 2 }])(
   "a node outside takes uploads, parts and copies, and only holders store them: %j",
   (settings) =>
     withHome(settings, async (us, c) => {

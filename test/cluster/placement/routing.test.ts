@@ -44,8 +44,9 @@ test("neither hash may change, because stored keys lie where it put them", () =>
 });
 
 // The client library uses the machine's clock and chance, so it can't run inside a simulation. It gets what the nodes have answered there.
-test.each([null, "/"])("the client library learns to ask holders, with together %s", async (together) => {
-  const keys = numbered(20, "ü").map((one) => `${one}/x`);
+const GROUPINGS = [{ together: null }, { together: "/" }, { together: "/", segment: 2 }];
+test.each(GROUPINGS)("the client library learns to ask holders, with %j", async (grouping) => {
+  const keys = numbered(20, "ü").map((one, at) => (at % 4 === 0 ? one : `${one}/x${at}`));
   const replies = new Map<string, Reply>();
   const holders = new Map<string, readonly string[]>();
   const nodes = ["eu1", "eu2", "eu3", "eu4"];
@@ -58,7 +59,7 @@ test.each([null, "/"])("the client library learns to ask holders, with together 
         replies.set(`${node} ${path}`, await ask(`GET ${path}`));
     }
   };
-  await withHome(1, { regions: { eu: 2 }, together }, record, { nodes: nodesIn({ eu: 4 }) });
+  await withHome(1, { regions: { eu: 2 }, ...grouping }, record, { nodes: nodesIn({ eu: 4 }) });
 
   let asked = "";
   const send: NonNullable<Options["fetch"]> = async (url, init) => {

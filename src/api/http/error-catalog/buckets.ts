@@ -113,7 +113,7 @@ export const BUCKETS_ERRORS: ErrorSubject = {
         {
           type: "home-fixed",
           status: [409],
-          cause: "`together` can't change, and `shards` changes only by resharding.",
+          cause: "`together` and `segment` can't change, and `shards` changes only by resharding.",
           remedy: "Reshard the home, or move its buckets to a new home.",
         },
         {

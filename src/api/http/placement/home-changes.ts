@@ -8,6 +8,7 @@ import { withKeysFollowing, withSettings } from "../../../core/metadata/home-com
 import {
   copiesSchema,
   EVERYWHERE_NAME,
+  givenSegment,
   type Home,
   type HomeMap,
   type HomeSettings,
@@ -15,7 +16,9 @@ import {
   homeOf,
   homeSettingsSchema,
   SHARDS_USUAL,
+  storedSegment,
 } from "../../../core/metadata/homes.ts";
+import { isSameGrouping } from "../../../core/metadata/key-groups.ts";
 import { homeNamed } from "../../../core/metadata/resharding.ts";
 import { name } from "../../../core/metadata/schemas.ts";
 import type { ControlState } from "../../../core/metadata/state.ts";
@@ -47,6 +50,9 @@ export const homeRequest = z.strictObject({
   shards: shards.exactOptional(),
   outside: outside.exactOptional(),
   together: together.exactOptional(),
+  segment: givenSegment
+    .exactOptional()
+    .describe("With `together` as the separator, keys share a shard if this segment is equal. Without it, the first."),
 });
 
 /** A member that has just started may not have opened its shards yet. */
@@ -65,7 +71,7 @@ export async function putHome(api: Api, call: HttpRequest, id: string): Promise<
   const state = await api.plane.read(timeoutOf(call));
   const old = homeNamed(state, home);
   const settings = settingsOf(requested, old);
-  const isResharding = old !== undefined && settings.shards !== old.shards && settings.together === old.together;
+  const isResharding = old !== undefined && settings.shards !== old.shards && isSameGrouping(settings, old);
   const change = isResharding
     ? { ...(await checkedResharding(api, call, state, old, settings)), next: state }
     : { ...(await validateChange(api, call, state, home, settings)), warnings: [] };
@@ -119,7 +125,7 @@ function regionsOf({ members }: ControlState): string {
 }
 
 function settingsOf(
-  { regions: requested, ...rest }: z.infer<typeof homeRequest>,
+  { regions: requested, segment, ...rest }: z.infer<typeof homeRequest>,
   old: Readonly<Home> | undefined,
 ): HomeSettings {
   const { buckets, regions, shards, outside, together } = old ?? NEW_HOME;
@@ -130,7 +136,8 @@ function settingsOf(
       `${old ? "" : "there is no such home yet: to create it, "}name the regions of the home, each with its copies: {"regions": {"eu": 3}}`,
     );
   listed.sort((a, b) => compareText(a.region, b.region));
-  return check(homeSettingsSchema, { buckets, shards, outside, together, ...rest, regions: listed }, "bad-home");
+  const settings = { buckets, shards, outside, together, ...rest, regions: listed };
+  return check(homeSettingsSchema, { ...settings, ...storedSegment(segment ?? old?.segment) }, "bad-home");
 }
 
 /** Validates a change, and throws if it is refused. Returns its command, and the homes after it. */

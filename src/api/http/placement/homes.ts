@@ -44,7 +44,7 @@ export async function homeView(
   state: ControlState,
   home: Readonly<Home>,
 ): Promise<{ readonly [name: string]: View | undefined }> {
-  const { buckets, shards, outside, together, version } = home;
+  const { buckets, shards, outside, together, segment, version } = home;
   const name = nameOfHome(home.home);
   const healths = generationsOf(state, name).flatMap((generation) => shardHealthOf(state, generation, reportsAt(api)));
   const sum = (of: "bytes" | "records" | "conflicts"): number => healths.reduce((all, health) => all + health[of], 0);
@@ -55,6 +55,7 @@ export async function homeView(
     shards,
     outside,
     together,
+    segment,
     publicHash: home.publicHash ?? false,
     regions: new Map(home.regions.map(({ region, copies }) => [region, copies])),
     moved: movedTo(state, name),

@@ -3,6 +3,7 @@ import { regionChangesOfMove } from "../../../cluster/placement/balancer/residen
 import { GATEWAY_BUCKETS, gatewayBucketsOutside } from "../../../core/metadata/gateway-buckets.ts";
 import { isWithinHome, nameOfHome } from "../../../core/metadata/generations.ts";
 import { EVERYWHERE_NAME, type Home, homeOf, isInside } from "../../../core/metadata/homes.ts";
+import { groupText } from "../../../core/metadata/key-groups.ts";
 import type { EndedMove, Move } from "../../../core/metadata/moves.ts";
 import { homeNamed } from "../../../core/metadata/resharding.ts";
 import { bucketName, name } from "../../../core/metadata/schemas.ts";
@@ -231,7 +232,7 @@ function endedView(move: EndedMove): View {
 }
 
 /** Applications and their pending offline edits may rely on any keys of the bucket sharing a transaction. */
-function apartWarning(name: string, { shards, together }: Readonly<Home>): string {
-  const unless = together === null ? "" : `, unless their keys are equal up to the first ${together}`;
-  return `home ${name} has ${shards} shards: atomic edits of several records, also those that wait on devices, may be refused there with apart${unless}`;
+function apartWarning(name: string, home: Readonly<Home>): string {
+  const unless = home.together === null ? "" : `, unless their keys have ${groupText(home)}`;
+  return `home ${name} has ${home.shards} shards: atomic edits of several records, also those that wait on devices, may be refused there with apart${unless}`;
 }

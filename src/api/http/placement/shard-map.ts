@@ -19,10 +19,14 @@ export function getShardMap(api: Api, call: HttpRequest, bucket: string): Respon
   checkParameters(parseQuery(call.search), []);
   const state = stateOf(api);
   const [home, version] = [homeOf(state, checkBucket(bucket)), shardMapVersion(state)];
-  if (!mayUse || !home?.publicHash) return jsonResponse(api, call, { version, seed: null, together: null, shards: [] });
+  const unrouted = { version, seed: null, together: null, shards: [] };
+  if (!mayUse || !home?.publicHash) return jsonResponse(api, call, unrouted);
   const shards = home.holders.map(({ holds }) =>
     holds.map((node) => ({ node, region: state.members.get(node)?.region ?? "" })),
   );
   const seed = publicSeedOf(api.env.sha256, api.config.cluster.salt);
-  return jsonResponse(api, call, { version, seed, together: home.together, shards });
+  const { together, segment } = home;
+  if (segment === undefined) return jsonResponse(api, call, { version, seed, together, shards });
+  // A client that doesn't know `segment` would hash the first segment, and send all keys of one kind to the same wrong node.
+  return jsonResponse(api, call, { ...unrouted, bySegment: { seed, together, segment, shards } });
 }
