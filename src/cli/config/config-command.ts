@@ -6,6 +6,7 @@ import { outputOf, withExamples } from "../framework/context.ts";
 import { configGetCommand } from "./config-get.ts";
 import { environmentNow, startSettings, withSettings } from "./config-sources.ts";
 import { configTextCommand } from "./config-text.ts";
+import { declaredBucketsCommand } from "./declared-buckets.ts";
 
 // `starling config`: the settings of a node, and the configuration that the cluster shares.
 
@@ -46,6 +47,7 @@ export function configCommand(): Command {
     .addCommand(check)
     .addCommand(configGetCommand())
     .addCommand(configExportCommand())
+    .addCommand(declaredBucketsCommand())
     .addCommand(configTextCommand());
 }
 

@@ -6,6 +6,7 @@ import type { ControlPlane } from "../control-plane/control-plane.ts";
 import { peerAddressIn } from "../control-plane/ownership.ts";
 import { Balancer } from "./balancer/balancer.ts";
 import { Buckets } from "./buckets/buckets.ts";
+import { needsDeclaration } from "./buckets/writable-buckets.ts";
 import { BucketCensus } from "./load/bucket-census.ts";
 import { Reports, type ReportsOptions } from "./load/reports.ts";
 import { BucketMoves } from "./migration/bucket-moves.ts";
@@ -69,6 +70,12 @@ export function openPlacement({ memoryBudget, ...parts }: PlacementParts, closer
   closers.push(() => moves.stop());
   const buckets = new Buckets({ ...parts, self: config.node.id, replicas: moves.replicas, shards, links, order });
   closers.push(() => buckets.stop());
+  const isUndeclared = (bucket: string): boolean =>
+    plane.state?.declaredBucketsOnly === true && needsDeclaration(plane.state, config.settings, bucket);
+  everywhere.owners.rules.isUndeclared = isUndeclared;
+  shards.onOpen(({ replica }) => {
+    replica.owners.rules.isUndeclared = isUndeclared;
+  });
   const hashing = { sha256: env.sha256, salt: config.cluster.salt };
   const shardOf = (key: RowKey): Shard => (plane.state ? shardOfKey(plane.state, hashing, key) : EVERYWHERE);
   const chunks = new NodeChunks(parts.chunks, shards);

@@ -2,6 +2,7 @@ import { assert } from "../../kernel/assert.ts";
 import { ACCESS_COMMANDS, versionOfRole } from "./access-commands.ts";
 import { exactRightRefusal } from "./bucket-rights.ts";
 import type { Command, CommandOf, Kind } from "./commands.ts";
+import { setDeclaredBucketsOnly } from "./declared-buckets.ts";
 import { dropBucket, endDrop } from "./drop-commands.ts";
 import { addFollower, removeFollower } from "./follower-commands.ts";
 import { changeHolders, reportHolder } from "./holder-commands.ts";
@@ -74,6 +75,7 @@ const HANDLERS: { readonly [K in Exclude<Kind, "init">]: Handler<K> } = {
   "set-schema": setSchema,
   "add-follower": addFollower,
   "remove-follower": removeFollower,
+  "set-declared-buckets-only": setDeclaredBucketsOnly,
   "drop-bucket": dropBucket,
   "end-drop": endDrop,
   "end-runs": endRuns,

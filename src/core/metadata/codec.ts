@@ -152,6 +152,7 @@ const stateSchema = z.strictObject({
     .exactOptional(),
   endedMoves: z.array(endedMoveSchema).min(1).max(ENDED_MOVES_MAX).exactOptional(),
   buckets: z.array(bucketSchema).max(MANY_MAX),
+  declaredBucketsOnly: z.literal(true).exactOptional(),
   drops: z.array(dropSchema).min(1).max(DROPS_MAX).exactOptional(),
   endedDrops: z.array(endedDropSchema).min(1).max(ENDED_DROPS_MAX).exactOptional(),
   policies: z.array(bucketPolicySchema).max(MANY_MAX),

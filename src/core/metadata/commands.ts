@@ -145,12 +145,17 @@ const group = [
   commandOf("demote", { member, to: z.enum(["learner", "none"]) }),
 ] as const;
 
+/** The most buckets that one command creates. */
+export const CREATED_AT_ONCE = 256;
+
 const settings = [
   commandOf("set-policy", { bucket: bucketName, prefix: keyPrefix.exactOptional(), policy: policySchema.nullable() }),
   /** Null removes the schema. */
   commandOf("set-schema", { bucket: bucketName, prefix: keyPrefix.exactOptional(), text: schemaText.nullable() }),
   /** Null: back to the defaults, as if it had never been set. */
   commandOf("set-bucket", { bucket: bucketName, settings: bucketSettingsSchema.nullable() }),
+  /** `create` names the buckets that have records, and must keep working. */
+  commandOf("set-declared-buckets-only", { on: z.boolean(), create: z.array(bucketName).max(CREATED_AT_ONCE) }),
   commandOf("drop-bucket", { bucket: bucketName }),
   /** `since` identifies the drop; null means the current drop. */
   commandOf("end-drop", { bucket: bucketName, since: count.nullable(), outcome: z.enum(["done", "cancelled"]) }),
@@ -297,6 +302,7 @@ export function levelNeeded(command: {
   if (MEMBER_KINDS.has(command.kind) && command.request === undefined && !command.fewerCopies) return COMMAND_LEVEL;
   const features: Feature[] = [];
   if (command.grants?.some((grant) => "exact" in grant)) features.push("exactBuckets");
+  if (command.kind === "set-declared-buckets-only") features.push("declaredBuckets");
   if (command.unlessLast) features.push("lastIssuer");
   if (command.settings && "unique" in command.settings) features.push("uniqueKeys");
   if (command.settings && "segment" in command.settings) features.push("segmentGroups");

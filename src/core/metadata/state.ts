@@ -54,6 +54,8 @@ export interface ControlState {
   /** The last moves that ended, the oldest first. */
   readonly endedMoves?: Readonly<EndedMove>[];
   readonly buckets: ReadonlyMap<string, Readonly<Bucket>>;
+  /** Present if clients can write only to buckets that are declared or created (declared-buckets.ts). */
+  readonly declaredBucketsOnly?: true;
   /** Both are absent while they are empty, and have the oldest drop first. */
   readonly drops?: Readonly<Drop>[];
   readonly endedDrops?: Readonly<EndedDrop>[];

@@ -32,6 +32,7 @@ export function viewOf(state: ControlState): Tree {
     ...(state.homes.size > 0 && { homes: treeOf(state.homes, ({ holders: _, ...shown }) => shown) }),
     ...(state.pins.size > 0 && { pins: treeOf(state.pins, (pin) => ({ ...pin })) }),
     buckets: bucketsView(state),
+    ...(state.declaredBucketsOnly && { declaredBucketsOnly: true }),
     policies: treeOf(state.policies, (policy) => ({ ...policy })),
     ...(state.schemas.size > 0 && { schemas: treeOf(state.schemas, schemaView) }),
     tables: treeOf(state.tables, (table) => ({ ...table }) as unknown as Tree),

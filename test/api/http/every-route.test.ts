@@ -57,6 +57,7 @@ const LINES: Readonly<Record<string, Line>> = {
   "GET /cluster/homes/{id}": {},
   "DELETE /cluster/homes/{id}": CHANGE,
   "GET /cluster/moves": {},
+  "PUT /cluster/declared-buckets-only": { ...CHANGE, body: { on: false } },
   "GET /cluster/routing": {},
   "PUT /cluster/routing": { ...CHANGE, body: { reads: "by-load" } },
   "POST /cluster/rebalance": { ...CHANGE, body: { dryRun: false } },

@@ -99,7 +99,11 @@ const access: fc.Arbitrary<Choice>[] = [
     roles: fc.array(role, { minLength: 1, maxLength: 2 }),
     expiresAtMs,
   }),
-  of("api-token-revoke", { token }),
+  // A random name would hardly ever be that of an existing token.
+  of("api-token-revoke", { token }).map((choice) => ({
+    ...choice,
+    fitted: ({ apiTokens }) => (apiTokens.size > 0 ? { token: [...apiTokens.keys()][0] } : {}),
+  })),
   of("set-issuer", {
     issuer: fc.constantFrom("shop", "staff"),
     trust: orNull(
@@ -191,6 +195,7 @@ const choice: fc.Arbitrary<Choice> = fc.oneof(
     bucket: fc.constantFrom("shop", "locks"),
     text: orNull(fc.constantFrom("true", '{"title":"ä"}')),
   }),
+  of("set-declared-buckets-only", { on: fc.boolean(), create: fc.subarray(["shop", "carts"]) }),
   of("set-placement", { minOwners: orNull(fc.integer({ min: 1, max: 3 })) }),
   of("set-autopilot", {
     settings: fc.record({

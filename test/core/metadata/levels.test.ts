@@ -7,8 +7,8 @@ import { BASE_LEVEL, LEVEL_KNOWN } from "../../../src/kernel/features.ts";
 
 const KINDS = commandSchema.options.map(({ shape }) => shape.kind.value);
 
-it("commands that change members or raise the level need level 1, and all others the base level", () => {
-  const below = KINDS.filter((kind) => levelNeeded({ kind }) !== BASE_LEVEL);
+it("commands that change members or raise the level need level 1, and all others at least the base level", () => {
+  const below = KINDS.filter((kind) => levelNeeded({ kind }) < BASE_LEVEL);
   expect(below.toSorted()).toEqual([
     "activate",
     "decommission",
@@ -26,6 +26,10 @@ it("commands that change members or raise the level need level 1, and all others
     "update-member",
   ]);
   expect(new Set(below.map((kind) => levelNeeded({ kind })))).toEqual(new Set([1]));
+});
+
+it("only the switch for declared buckets is a command that needs more than the base level", () => {
+  expect(KINDS.filter((kind) => levelNeeded({ kind }) > BASE_LEVEL)).toEqual(["set-declared-buckets-only"]);
 });
 
 it("a member command needs the base level if it has a field that level 1 doesn't know", () => {

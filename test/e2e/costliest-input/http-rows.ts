@@ -400,6 +400,7 @@ export const ROWS: Readonly<Record<string, Row | Elsewhere>> = {
   "post /v1/tokens": SMALL,
   "post /v1/tokens/{id}/renew": SMALL,
   "put /cluster/conflicts/policies": SMALL,
+  "put /cluster/declared-buckets-only": SMALL,
   "put /cluster/routing": SMALL,
   "put /v1/buckets/{bucket}": SMALL,
   "put /v1/config/autopilot": SMALL,

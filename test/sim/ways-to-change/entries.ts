@@ -99,7 +99,7 @@ export const WITHOUT_ROW: Readonly<Record<string, readonly string[]>> = {
        putBucketSettings, deleteBucketSettings, cancelDrop, putBucketKey, putDefaultKey, createJoinToken,
        revokeJoinToken, putSchema, deleteSchema, changeGossipKeys, reloadSettings, putNetwork, createToken,
        renewToken, revokeToken, putRole, deleteRole, putIssuer, deleteIssuer, enableSecurity, rotateSecurity,
-       finalizeSecurity, putLimits, deleteLimits, logIn, logOut`,
+       finalizeSecurity, putLimits, deleteLimits, logIn, logOut, setDeclaredBucketsOnly`,
     ),
     ...listed(
       "s3 bucket",

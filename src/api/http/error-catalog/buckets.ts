@@ -19,6 +19,18 @@ export const BUCKETS_ERRORS: ErrorSubject = {
           remedy: "Correct the member that the detail names.",
         },
         {
+          type: "bucket-undeclared",
+          status: [409],
+          cause: "The cluster takes writes only to declared buckets, and nobody has declared or created this bucket.",
+          remedy: "Check the name. Declare the bucket and run `starling apply`, or run `starling bucket create`.",
+        },
+        {
+          type: "undeclared-buckets",
+          status: [409],
+          cause: "Buckets that have records would refuse writes, because nobody has declared or created them.",
+          remedy: "Create or drop these buckets, or repeat the request with `create`.",
+        },
+        {
           type: "gateway-bucket",
           status: [409],
           cause: "The bucket belongs to a gateway, so it can't have a schema.",
@@ -137,7 +149,7 @@ export const BUCKETS_ERRORS: ErrorSubject = {
         {
           type: "member-away",
           status: [503],
-          cause: "A change of a home needs every member, and some are unreachable.",
+          cause: "A change of a home or of the writable buckets needs every member, and some are unreachable.",
           remedy: "Retry when all members respond, or remove the dead members.",
         },
         {

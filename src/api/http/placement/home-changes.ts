@@ -1,7 +1,6 @@
 import { z } from "@hono/zod-openapi";
 import { initialPlacement } from "../../../cluster/placement/balancer/initial-placement.ts";
 import { regionChangesOfHomes, sharedBackupWarnings } from "../../../cluster/placement/balancer/residency.ts";
-import type { CensusResult } from "../../../cluster/placement/load/bucket-census.ts";
 import type { Result } from "../../../core/metadata/apply.ts";
 import { nameOfHome } from "../../../core/metadata/generations.ts";
 import { withKeysFollowing, withSettings } from "../../../core/metadata/home-commands.ts";
@@ -38,6 +37,7 @@ import {
   versionTag,
 } from "../handler/control.ts";
 import { mustHaveKeysFor } from "../security/bucket-keys.ts";
+import { type Buckets, bucketsOfAll, type Census, censusOf } from "./census.ts";
 import { homeIn, homeView, movedFrom } from "./homes.ts";
 import { checkedResharding } from "./resharding.ts";
 
@@ -55,8 +55,6 @@ export const homeRequest = z.strictObject({
     .describe("With `together` as the separator, keys share a shard if this segment is equal. Without it, the first."),
 });
 
-/** A member that has just started may not have opened its shards yet. */
-const OPEN_MS = 2_000;
 const REQUEST_BYTES = 8_192;
 const NEW_HOME = { buckets: [], regions: [], shards: SHARDS_USUAL, outside: "send-on", together: null } as const;
 
@@ -183,29 +181,6 @@ function mustHaveNodes(state: ControlState, { regions }: HomeSettings, old: Read
         : `region ${region} has ${nodes} active ${nodes === 1 ? "node" : "nodes"}, and each of ${copies} copies needs a node of its own: ask for fewer, or let nodes join`;
     throw new ProblemError("too-few-nodes", why, { status: 409 });
   }
-}
-
-type Buckets = NonNullable<CensusResult["buckets"]>;
-type Census = ReadonlyMap<string, CensusResult | null>;
-
-function censusOf({ placement }: Api, state: ControlState, waitMs: number): Promise<Census> {
-  if (!placement) throw new ProblemError("not-found", "this node holds no shards");
-  return placement.census.take(state, waitMs);
-}
-
-/** The buckets of which any member has records. Throws 503 `member-away`. */
-async function bucketsOfAll(api: Api, state: ControlState): Promise<Buckets> {
-  const members = [...(await censusOf(api, state, OPEN_MS))];
-  const unreachable = members.flatMap(([node, report]) =>
-    report?.buckets && report.version >= state.version ? [] : [node],
-  );
-  if (unreachable.length > 0)
-    throw new ProblemError(
-      "member-away",
-      `${unreachable.join(", ")} can't be reached, and may have records of these buckets or continue to write them: try again when all members can be reached, or remove those that are dead`,
-      { status: 503, members: { nodes: unreachable } },
-    );
-  return members.flatMap(([, report]) => report?.buckets ?? []);
 }
 
 /** Refuses a change of prefixes that affects existing records. Such a change moves no data, so no request would find them any more. */

@@ -1,5 +1,6 @@
 import type { Api } from "../handler/api.ts";
 import { change, get, REFUSED, type Route } from "../handler/route.ts";
+import { declaredOnlyRequest, putDeclaredBucketsOnly } from "./declared-buckets.ts";
 import { deleteHome, homeRequest, putHome } from "./home-changes.ts";
 import { getHome, listHomes } from "./homes.ts";
 import { getRouting, putRouting, routingRequest } from "./routing.ts";
@@ -7,6 +8,27 @@ import { getShardMap } from "./shard-map.ts";
 
 /** The routes by which operators choose where buckets live, and by which operators and clients see which nodes hold them. */
 export function placementRoutes(api: Api): Route[] {
+  return [...homeRoutes(api), declaredOnlyRoute(api)];
+}
+
+function declaredOnlyRoute(api: Api): Route {
+  return {
+    ...change(
+      "put",
+      "/cluster/declared-buckets-only",
+      "Sets whether writes to buckets that nobody has declared or created are refused",
+      (call) => putDeclaredBucketsOnly(api, call),
+    ),
+    id: "setDeclaredBucketsOnly",
+    right: "admin",
+    response: "placement.declaredBucketsOnly",
+    query: ["timeoutMs", "dryRun"],
+    body: { "application/json": declaredOnlyRequest },
+    answers: { 200: "set", 409: "`undeclared-buckets`", ...REFUSED },
+  };
+}
+
+function homeRoutes(api: Api): Route[] {
   return [
     {
       ...get("/cluster/homes", "Lists the homes, and the holders of their shards", (call) => listHomes(api, call)),

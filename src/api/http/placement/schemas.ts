@@ -73,17 +73,31 @@ export const homeSet = z
 export const homeSetOrTrial = z.union([homeSet, homeTrial]);
 export const routing = z.object({ ...routingRequest.shape, version: count }).openapi("Routing");
 
+export const declaredBucketsOnly = z
+  .object({
+    dryRun: z.literal(true).optional(),
+    version: count,
+    on: z.boolean(),
+    created: z.array(z.string()).openapi({ description: "The buckets that `create` creates." }),
+    warnings,
+  })
+  .openapi("DeclaredBucketsOnly");
+
 const holdersByShard = z.array(z.array(z.object({ node: z.string(), region: z.string() })));
 export const shardMap = z
   .object({
     version: count.openapi({ description: "Compare it with `Starling-Shard-Map`." }),
     seed: count.nullable().openapi({ description: "Of the public hash. Null if clients can't route this bucket." }),
     together: z.string().nullable(),
-    shards: holdersByShard.openapi({ description: "The holders of each shard, by its index. Empty if `seed` is null." }),
+    shards: holdersByShard.openapi({
+      description: "The holders of each shard, by its index. Empty if `seed` is null.",
+    }),
     bySegment: z
       .object({ seed: count, together: z.string(), segment: count, shards: holdersByShard })
       .optional()
-      .openapi({ description: "The map of a home that groups keys by a later segment than the first. `seed` is then null." }),
+      .openapi({
+        description: "The map of a home that groups keys by a later segment than the first. `seed` is then null.",
+      }),
   })
   .openapi("ShardMap");
 

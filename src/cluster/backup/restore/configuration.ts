@@ -31,6 +31,7 @@ const SOURCES = {
   moves: "founding",
   endedMoves: "backup",
   buckets: "backup",
+  declaredBucketsOnly: "backup",
   drops: "founding",
   endedDrops: "backup",
   policies: "backup",

@@ -62,7 +62,14 @@ function restoredInto(before: ControlState): [ControlState, string] {
   return [decodeState(encodeState(whole)), made.leftOut.join("\n")];
 }
 
-const { defaultKey: _, restoredFrom: __, keyReleases: ___, foldsSinceMs: ____, ...RELEASED_FIELDS } = FULL_STATE;
+const {
+  defaultKey: _,
+  restoredFrom: __,
+  keyReleases: ___,
+  foldsSinceMs: ____,
+  declaredBucketsOnly: _____,
+  ...RELEASED_FIELDS
+} = FULL_STATE;
 const released = <T extends Pick<AccessRole, "grants">>(role: T): T => ({
   ...role,
   grants: role.grants.map(({ fields: _, ...grant }) => grant),

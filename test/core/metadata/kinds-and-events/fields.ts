@@ -23,6 +23,7 @@ const unfinished = (says: RegExp): Cell =>
 /** One row for each field of the agreed configuration. The fields of their entries stand in full-state.ts. */
 export const FIELDS: Readonly<Record<keyof ControlState, Field>> = {
   buckets: field("settings of buckets"),
+  declaredBucketsOnly: field("the refusal of writes to undeclared buckets"),
   policies: field("policies, with their history"),
   tables: field("tables"),
   schemas: field("schemas of records, with their history"),

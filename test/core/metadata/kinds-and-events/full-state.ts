@@ -128,6 +128,7 @@ export const FULL_STATE: Full<ControlState> = {
     ttlMs: 3_000,
     unique: ["user/"],
   }),
+  declaredBucketsOnly: true,
   drops: [{ bucket: "dropping", ...begun, by: "ada", reason: "why" }],
   endedDrops: [{ bucket: "dropped", ...begun, outcome: "done", endedAtMs: 6 }],
   policies: one("shop/cart", {

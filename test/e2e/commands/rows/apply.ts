@@ -94,6 +94,7 @@ export const APPLY: Rows = {
   "config check": HARMLESS,
   "config get": HARMLESS,
   "config export": HARMLESS,
+  "config declared-buckets-only": HARMLESS,
   "config text ls": HARMLESS,
   "config text get": HARMLESS,
   "config text set": NAMED,
