@@ -47,7 +47,8 @@ export async function applyFile(context: Context, name: string, options: ApplyOp
     const effects = [...regionChanges, ...(await lossesOf(client, plan))];
     for (const line of effects) out.note(line);
     if (dryRun) return report(false, `${countText(view)} can be applied; nothing was changed`);
-    if (effects.length > 0) await requireConsent(options, "these changes remove data, or change its regions");
+    if (effects.length > 0)
+      await requireConsent(options, "these changes remove data or a guarantee, or change the regions of data");
     const applying = carryOut(context, steps, { state: cluster.state, reason });
     await orPartial(out, { file: name, applied: false, ...view }, applying);
     report(true, `applied ${countText(view)}`);

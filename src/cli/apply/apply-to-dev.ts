@@ -1,5 +1,4 @@
 import { setTimeout as sleep } from "node:timers/promises";
-import { hasFeature } from "../../kernel/features.ts";
 import type { DevPlan } from "../demo/dev-plan.ts";
 import { CliError, EXIT } from "../framework/exit.ts";
 import { NodeClient } from "../framework/http-client.ts";
@@ -9,9 +8,9 @@ import { itemsOf } from "./check-configuration.ts";
 import { checkPlan, planFor } from "./check-plan.ts";
 import { devItemsOf } from "./dev-items.ts";
 import { type PlanView, viewOf } from "./differences.ts";
-import { type Item, ofKind } from "./items.ts";
 import type { Mistake } from "./mistakes.ts";
 import { type Cluster, readCluster, readView } from "./read-cluster.ts";
+import { levelFor } from "./trial.ts";
 
 // Applies a configuration to a running dev cluster, for `starling dev` and for tests.
 
@@ -35,7 +34,8 @@ export async function applyToDev(
   const client = new NodeClient(plan.nodes[0]?.url ?? "");
   const found = await readCluster(client);
   const declared = itemsOf(configuration, found.items);
-  const cluster = needsExactBuckets(declared, found) ? await finalize(client) : found;
+  const level = levelFor(found.state, declared);
+  const cluster = found.state.featureLevel < level ? await finalize(client, level) : found;
   const dev = devItemsOf(declared, issuerUrl, cluster.state);
   const changes = planFor(dev.items, cluster, true);
   const { steps, warnings } = await checkPlan(client, cluster, changes, { ...options, asWritten: true });
@@ -45,19 +45,14 @@ export async function applyToDev(
   return { ...viewOf(changes), warnings: [...dev.warnings, ...warnings] };
 }
 
-function needsExactBuckets(declared: readonly Item[], { state }: Cluster): boolean {
-  const grants = ofKind(declared, "role").flatMap(({ value }) => value);
-  return !hasFeature(state, "exactBuckets") && grants.some(({ exact }) => exact);
-}
-
 /** All nodes of a dev cluster run this release, so the feature level of older data can be raised. The first attempts may fail, because
  *  each node announces its new level only shortly after its start. */
-async function finalize(client: NodeClient): Promise<Cluster> {
+async function finalize(client: NodeClient, level: number): Promise<Cluster> {
   for (const untilMs = Date.now() + SPREAD_MS; ; await sleep(POLL_MS)) {
     await client.json("POST", "/cluster/upgrade/finalize", {}).catch((error: unknown) => {
       if (Date.now() > untilMs) throw error;
     });
-    if (hasFeature((await readView(client)).config, "exactBuckets")) return readCluster(client);
+    if ((await readView(client)).config.featureLevel >= level) return readCluster(client);
   }
 }
 

@@ -36,16 +36,18 @@ export async function carryOut(
       ...(expected !== undefined && { "if-match": `"${expected}"` }),
     };
     try {
-      versions.set(place, await send(context, step, headers));
+      const { version, created = [] } = await send(context, step, headers);
+      versions.set(place, version);
+      for (const name of created) versions.set(placeOf({ kind: "bucket", name }), version);
     } catch (error) {
       throw error instanceof CliError ? failureAt(steps, at, error) : error;
     }
   }
 }
 
-/** Limits have no version of their own. */
+/** Limits and switches have no version of their own. */
 function isConditional({ kind }: Step): boolean {
-  return kind !== "limits";
+  return kind !== "limits" && kind !== "switch";
 }
 
 /** A removed policy keeps a version, for its history. */
@@ -54,8 +56,14 @@ function versionBefore({ kind, name, prefix, before }: Step, { policies }: Contr
   return row?.version ?? 0;
 }
 
-/** Returns the item's new version. */
-async function send(context: Context, step: Step, conditions: Readonly<Record<string, string>>): Promise<number> {
+interface Outcome {
+  /** The item's new version. */
+  readonly version: number;
+  /** The buckets that the step has created besides. */
+  readonly created?: readonly string[];
+}
+
+async function send(context: Context, step: Step, conditions: Readonly<Record<string, string>>): Promise<Outcome> {
   const { method, path, query, body } = requestFor(step);
   const content =
     body === undefined
@@ -68,15 +76,17 @@ async function send(context: Context, step: Step, conditions: Readonly<Record<st
     }),
   );
   const text = await response.text();
-  if (method === "DELETE") return 0;
-  const result = JSON.parse(text) as { readonly version: number };
-  if (step.kind === "home") await awaitHome(context, step, result as HomeResponse);
+  if (method === "DELETE") return { version: 0 };
+  const result = JSON.parse(text) as Outcome & { readonly warnings?: readonly string[] };
+  if (step.kind === "switch")
+    for (const warning of result.warnings ?? []) context.out.note(`warning: ${placeOf(step)}: ${warning}`);
+  if (step.kind === "home") await awaitHome(context, step, result as Outcome & HomeResponse);
   const { problem = null } = step.kind === "issuer" ? (result as ResponseOf<"PUT /v1/issuers/{id}">).keys : {};
   if (problem !== null)
     context.out.note(
       `warning: ${placeOf(step)}: the node can't fetch the issuer's keys, and keeps retrying: ${problem}`,
     );
-  return result.version;
+  return result;
 }
 
 type HomeResponse = ResponseOf<"GET /cluster/homes/{id}"> & { readonly waitingFor: readonly string[] };

@@ -2,7 +2,7 @@ import { z } from "zod";
 import { BUCKET_TYPES } from "../../../crdt/type-names.ts";
 import { grantOf } from "../../client/app/grants.ts";
 import { POLICY_NAMES } from "../../core/conflicts/policy-names.ts";
-import { homeName, homeSettingsSchema } from "../../core/metadata/homes.ts";
+import { givenSegment, homeName, homeSettingsSchema, storedSegment } from "../../core/metadata/homes.ts";
 import { issuerSchema, SKEW_MS_USUAL } from "../../core/metadata/issuers.ts";
 import {
   bucketName,
@@ -23,7 +23,7 @@ import { CliError } from "../framework/exit.ts";
 import { copiesOf } from "../homes/home-command.ts";
 import { rateOf } from "../security/limits-command.ts";
 import { COLUMN_TYPES, knownType } from "../sql/column-types.ts";
-import { type Item, type Kind, ofKind, schemaIn, type Values } from "./items.ts";
+import { DECLARED_ONLY, type Item, type Kind, ofKind, schemaIn, type Values } from "./items.ts";
 import { hasMembers, type Members, plainData } from "./json-values.ts";
 import { type Mistake, type Path, refuseMistakes } from "./mistakes.ts";
 
@@ -64,16 +64,22 @@ const period = duration.refine(
 /** Its entries are checked one by one, because `z.record` would skip the name `__proto__`. */
 const entries = z.custom<Members>(hasMembers, "expected an object").optional();
 
+const uniquePrefixes = z
+  .array(bucketSettingsSchema.shape.unique.unwrap().element, "expected a list such as [email/]")
+  .max(MAX.prefixes)
+  .transform((prefixes) => (prefixes.length > 0 ? prefixes : null));
+
 const bucket = only({
   type: removable(z.enum(BUCKET_TYPES)),
   quota: removable(withUnit("10GiB").transform(by(parseSizeBytes))),
   history: removable(period),
   ttl: removable(period),
+  unique: removable(uniquePrefixes),
   schemas: entries,
   policies: entries,
 }).transform(
-  ({ type, quota, history, ttl }) =>
-    plainData({ type, quotaBytes: quota, historyMs: history, ttlMs: ttl }) as Values["bucket"],
+  ({ type, quota, history, ttl, unique }) =>
+    plainData({ type, quotaBytes: quota, historyMs: history, ttlMs: ttl, unique }) as Values["bucket"],
 );
 
 const schema = z.custom<object | boolean>(
@@ -99,11 +105,17 @@ const policy = z
       policy: z.enum(POLICY_NAMES),
       regions: z.unknown().optional(),
       settle: z.boolean().optional(),
+      fields: entries,
       w: level("w"),
       r: level("r"),
     }),
   )
-  .transform(({ policy: show, settle, ...others }): unknown => ({ show, ...others, ...(settle && { settle }) }))
+  .transform(({ policy: show, settle, fields = {}, ...others }): unknown => ({
+    show,
+    ...others,
+    ...(settle && { settle }),
+    ...(Object.keys(fields).length > 0 && { fields }),
+  }))
   .pipe(policySchema);
 
 const role = z
@@ -127,6 +139,7 @@ const column = only({
     error: `a column needs a type, unless the schema or the stored table has one: add ${COLUMN_TYPES}`,
   }),
   path: z.unknown().optional(),
+  segment: z.unknown().optional(),
   default: z.unknown().optional(),
 });
 const table = only({
@@ -138,7 +151,7 @@ const table = only({
   .transform(({ prefix, columns, ...others }): unknown => ({
     ...others,
     ...(prefix && { prefix }),
-    columns: columns.map((given) => ({ path: [given.name], ...given })),
+    columns: columns.map((given) => ({ path: "segment" in given ? [] : [given.name], ...given })),
   }))
   .pipe(tableRequestSchema)
   .transform(declarationOf);
@@ -155,7 +168,8 @@ const home = only({
   shards: homeFields.shards.exactOptional(),
   outside: homeFields.outside.default("send-on"),
   together: homeFields.together.default(null),
-});
+  segment: givenSegment.optional(),
+}).transform(({ segment, ...others }) => ({ ...others, ...storedSegment(segment) }));
 
 const rate = z
   .union([z.string(), z.number()])
@@ -175,6 +189,7 @@ const limits = only({
   .pipe(limitsSchema);
 
 const VALUES: { readonly [K in Kind]: z.ZodType<Values[K]> } = {
+  switch: z.boolean("expected true or false"),
   bucket,
   schema,
   policy,
@@ -202,7 +217,10 @@ const SECTIONS = {
   limits: ["limits", inUrl(z.string())],
 } as const;
 const PARTS_OF_BUCKET = { schemas: "schema", policies: "policy" } as const;
-const sections = only(Object.fromEntries(Object.keys(SECTIONS).map((section) => [section, entries])));
+const sections = only({
+  ...Object.fromEntries(Object.keys(SECTIONS).map((section) => [section, entries])),
+  [DECLARED_ONLY.name]: z.unknown().optional(),
+});
 
 /** Throws a ConfigurationError with all mistakes that it finds.
  *  @param stored the cluster's items, which may have the types of columns */
@@ -232,6 +250,8 @@ export function itemsOf(configuration: unknown, stored: readonly Item[] = []): I
       }
   };
   parsed(sections, data, []);
+  if (hasMembers(data) && DECLARED_ONLY.name in data)
+    add(DECLARED_ONLY, data[DECLARED_ONLY.name], [DECLARED_ONLY.name]);
   for (const [section, [kind, names]] of Object.entries(SECTIONS))
     for (const [name, given] of entriesAt(data, section)) {
       parsed(names, name, [section, name]);
@@ -249,6 +269,7 @@ function withColumnTypes(name: string, given: unknown, declared: readonly Item[]
   const schema = schemaIn([...stored, ...declared], String(given.bucket), String(given.prefix ?? ""));
   const columns = given.columns.map((column: unknown) => {
     if (!hasMembers(column) || column.type !== undefined) return column;
+    if ("segment" in column) return { ...column, type: "text" };
     const path = [column.path ?? column.name].flat().map(String);
     return { ...column, type: knownType({ name: String(column.name), path }, old?.value.columns ?? [], schema) };
   });

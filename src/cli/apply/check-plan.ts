@@ -2,6 +2,7 @@ import { sha256 } from "../../runtime/env/real/env.ts";
 import { meteredName } from "../../security/oidc/person.ts";
 import type { NodeClient } from "../framework/http-client.ts";
 import { breakingChanges } from "./breaking-changes.ts";
+import { defeatedGroupings } from "./groupings.ts";
 import { type Item, ofKind } from "./items.ts";
 import { ConfigurationError, type Mistake, placeText, refuseMistakes } from "./mistakes.ts";
 import { checkAtNode } from "./node-checks.ts";
@@ -43,11 +44,12 @@ export async function checkPlan(
   { allowBreaking = false, asWritten = false }: Tolerance,
 ): Promise<CheckedPlan> {
   const steps = stepsOf(plan);
-  const { mistakes, warnings, regionChanges } = await checkAtNode(client, cluster, steps);
+  const { mistakes, warnings, regionChanges } = await checkAtNode(client, cluster, steps, plan.after);
   // Where both find a mistake, the node knows more.
   const refused = new Set(mistakes.map(({ path }) => placeText(path)));
   refuseMistakes([...mistakes, ...trySteps(cluster.state, steps).filter(({ path }) => !refused.has(placeText(path)))]);
-  refuseMistakes(droppedClaims(plan));
+  const groupings = defeatedGroupings(plan, cluster.state);
+  refuseMistakes([...droppedClaims(plan), ...groupings.mistakes]);
   const flaws = await flawsOf(plan);
   if (flaws.length > 0 && !asWritten)
     throw new ConfigurationError([...flaws, { path: [], problem: "correct this, or add --as-written" }]);
@@ -61,5 +63,9 @@ export async function checkPlan(
     path,
     problem: `this breaks old devices and stored records: ${problem}`,
   }));
-  return { steps, regionChanges, warnings: [...allowed, ...flaws, ...warnings, ...warningsOf(plan, cluster)] };
+  return {
+    steps,
+    regionChanges,
+    warnings: [...allowed, ...flaws, ...warnings, ...groupings.warnings, ...warningsOf(plan, cluster)],
+  };
 }

@@ -27,11 +27,13 @@ function sizeText(bytes: number): string {
 }
 
 const FORMS: { readonly [K in Kind]: (value: Values[K]) => unknown } = {
-  bucket: ({ type, quotaBytes, historyMs, ttlMs }) => ({
+  switch: (isOn) => isOn,
+  bucket: ({ type, quotaBytes, historyMs, ttlMs, unique }) => ({
     type: type ?? undefined,
     quota: formatted(quotaBytes, sizeText),
     history: formatted(historyMs, formatDuration),
     ttl: formatted(ttlMs, formatDuration),
+    unique: unique ? sortedSet(unique) : undefined,
   }),
   schema: (schema) => schema,
   policy: (policy) => {
@@ -52,10 +54,11 @@ const FORMS: { readonly [K in Kind]: (value: Values[K]) => unknown } = {
     return {
       bucket,
       prefix,
-      columns: columns.map(({ name, type, path, default: value }) => ({
+      columns: columns.map(({ name, type, path, segment, default: value }) => ({
         name,
         type,
-        path: unless(path, [name]),
+        path: unless(path, segment === undefined ? [name] : []),
+        segment,
         default: value,
       })),
       indexes: unless(
@@ -64,12 +67,13 @@ const FORMS: { readonly [K in Kind]: (value: Values[K]) => unknown } = {
       ),
     };
   },
-  home: ({ regions, buckets, shards, outside, together }) => ({
+  home: ({ regions, buckets, shards, outside, together, segment }) => ({
     regions: sortedSet(regions.map(({ region, copies }) => `${region}=${copies}`)),
     buckets: unless(sortedSet(buckets), []),
     shards,
     outside: unless(outside, "send-on"),
     together: together ?? undefined,
+    segment,
   }),
   limits: ({ reads, writes, bytes, streams, connections }) => ({
     reads: reads && `${reads}/s`,

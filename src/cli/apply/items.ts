@@ -16,9 +16,12 @@ export interface BucketSettings {
   readonly quotaBytes?: number | null;
   readonly historyMs?: number | null;
   readonly ttlMs?: number | null;
+  readonly unique?: readonly string[] | null;
 }
 
 export interface Values {
+  /** A setting of the whole cluster. A cluster has the item only while it is on. */
+  readonly switch: boolean;
   readonly home: Omit<HomeSettings, "shards"> & { readonly shards?: number };
   readonly bucket: BucketSettings;
   readonly schema: object | boolean;
@@ -48,9 +51,12 @@ export type ItemOf<K extends Kind> = Address & {
   readonly isOfDev?: boolean;
 };
 
+export const DECLARED_ONLY = { kind: "switch", name: "declaredBucketsOnly" } as const;
+
 export type Item = { [K in Kind]: ItemOf<K> }[Kind];
 
 export function pathOf({ kind, name, prefix = "" }: Address): Path {
+  if (kind === "switch") return [name];
   if (kind === "schema" || kind === "policy")
     return ["buckets", name, kind === "schema" ? "schemas" : "policies", prefix];
   return [kind === "limits" ? kind : `${kind}s`, name];
@@ -63,6 +69,11 @@ export function placeOf(address: Address): string {
 
 export function ofKind<K extends Kind>(items: readonly Item[], kind: K): ItemOf<K>[] {
   return items.filter((item) => item.kind === kind) as ItemOf<K>[];
+}
+
+/** The buckets that take writes under `declaredBucketsOnly`. */
+export function bucketsIn(items: readonly Item[]): Set<string> {
+  return new Set(items.flatMap(({ kind, name }) => (["bucket", "schema", "policy"].includes(kind) ? [name] : [])));
 }
 
 /** The schema that applies to the keys of a bucket that begin with `start`. */

@@ -9,7 +9,7 @@ import { CliError, EXIT } from "../framework/exit.ts";
 import type { NodeClient } from "../framework/http-client.ts";
 import type { Consequences } from "../homes/home-confirm.ts";
 import type { InvalidPage } from "../schemas/invalid-records.ts";
-import { pathOf } from "./items.ts";
+import { bucketsIn, type Item, pathOf } from "./items.ts";
 import { type Mistake, refuseMistakes } from "./mistakes.ts";
 import type { Cluster } from "./read-cluster.ts";
 import { requestFor, routeOf, STALL_MS } from "./requests.ts";
@@ -25,8 +25,14 @@ export interface Findings {
   readonly regionChanges: string[];
 }
 
-/** Changes nothing. Throws a ConfigurationError if the caller lacks a right, because the other checks need the rights. */
-export async function checkAtNode(client: NodeClient, cluster: Cluster, steps: readonly Step[]): Promise<Findings> {
+/** Changes nothing. Throws a ConfigurationError if the caller lacks a right, because the other checks need the rights.
+ *  @param after the items after all steps */
+export async function checkAtNode(
+  client: NodeClient,
+  cluster: Cluster,
+  steps: readonly Step[],
+  after: readonly Item[],
+): Promise<Findings> {
   refuseMistakes(
     steps.flatMap((step) => missingRights(cluster.caller, step)),
     EXIT.refused,
@@ -36,7 +42,7 @@ export async function checkAtNode(client: NodeClient, cluster: Cluster, steps: r
   for (const step of steps) {
     const path = pathOf(step);
     try {
-      const { warnings = [], regionChanges = [] } = await withRetries(() => dryRun(client, cluster, step));
+      const { warnings = [], regionChanges = [] } = await withRetries(() => dryRun(client, cluster, step, after));
       findings.warnings.push(...warnings.map((problem) => ({ path, problem })));
       findings.regionChanges.push(...regionChanges);
     } catch (error) {
@@ -85,7 +91,8 @@ function rightsFor(step: Step): [Verb, string][] {
   return verbs.map((verb) => [verb, step.name]);
 }
 
-async function dryRun(client: NodeClient, cluster: Cluster, step: Step): Promise<Consequences> {
+async function dryRun(client: NodeClient, cluster: Cluster, step: Step, after: readonly Item[]): Promise<Consequences> {
+  if (step.kind === "switch") return trySwitch(client, step, after);
   if (step.kind === "schema" && step.after) return trySchema(client, step);
   if (step.kind === "policy")
     for (const parameter of ["w", "r"] as const)
@@ -94,6 +101,19 @@ async function dryRun(client: NodeClient, cluster: Cluster, step: Step): Promise
   const { method, path, query, body } = requestFor(step);
   const url = `${path}?${new URLSearchParams(query)}&dryRun`;
   return (await client.json(method, url, body, { stallTimeoutMs: STALL_MS })) as Consequences;
+}
+
+/** The step creates each undeclared bucket that has records. If the file doesn't declare such a bucket, pruning would close it later. */
+async function trySwitch(client: NodeClient, step: Step, after: readonly Item[]): Promise<Consequences> {
+  const options = { stallTimeoutMs: STALL_MS };
+  const { created } = await client.json("PUT", "/cluster/declared-buckets-only?dryRun", requestFor(step).body, options);
+  const declared = bucketsIn(after);
+  const missing = created.filter((bucket) => !declared.has(bucket));
+  if (missing.length === 0) return {};
+  throw new CliError(
+    EXIT.refused,
+    `these buckets have records, and their writes would be refused: ${missing.join(", ")}. Declare them under buckets, or drop them`,
+  );
 }
 
 /** The node checks the schema, and then reads one page of records. A complete scan could take hours. */

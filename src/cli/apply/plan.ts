@@ -32,6 +32,7 @@ export function planOf(declared: readonly Item[], before: readonly Item[], prune
     undeclared.delete(placeOf(given));
     const item = completed(given, old, prune);
     const form = fileFormOf(item);
+    if (item.kind === "switch" && !old && !item.value) continue;
     // A schema or a policy doesn't need its bucket to be created, and an export doesn't say whether it was.
     if (item.kind === "bucket" && !old && bucketsWithParts.has(item.name) && isSame(form, {})) continue;
     if (given.kind === "bucket") kept.push(...keptSettings(given, form));
@@ -65,6 +66,7 @@ const SETTINGS: Readonly<Record<string, keyof BucketSettings>> = {
   quota: "quotaBytes",
   history: "historyMs",
   ttl: "ttlMs",
+  unique: "unique",
 };
 
 function keptSettings(given: ItemOf<"bucket">, form: unknown): Path[] {

@@ -1,6 +1,6 @@
 import type { ResponseOf } from "../../api/http/response-types.ts";
 import type { Drop } from "../../core/metadata/drops.ts";
-import type { Home } from "../../core/metadata/homes.ts";
+import { type Home, storedSegment } from "../../core/metadata/homes.ts";
 import { keysPlaceOf } from "../../core/metadata/issuers.ts";
 import type { RecordSchema } from "../../core/metadata/record-schemas.ts";
 import type { Bucket } from "../../core/metadata/schemas.ts";
@@ -12,7 +12,7 @@ import { TRIAL_GRANTS, TRIAL_ISSUER, TRIAL_ROLE } from "../demo/dev-issuer.ts";
 import { DEV_CLUSTER_NAME, DEV_HOST } from "../demo/dev-plan.ts";
 import { exactText } from "../framework/exact-json.ts";
 import type { NodeClient } from "../framework/http-client.ts";
-import type { Item, Values } from "./items.ts";
+import { DECLARED_ONLY, type Item, type Values } from "./items.ts";
 import { isSame } from "./json-values.ts";
 import { withRetries } from "./retries.ts";
 
@@ -46,6 +46,7 @@ export async function readCluster(client: NodeClient): Promise<Cluster> {
   });
   const state = { ...stateOf(view), schemas: new Map(texts), homes: await readHomes(client, view) };
   const items: Item[] = [
+    ...(state.declaredBucketsOnly ? [{ ...DECLARED_ONLY, value: true }] : []),
     ...sorted(state.buckets).map(
       ({ bucket, version, requiresContext: _, ...value }): Item => ({ kind: "bucket", name: bucket, version, value }),
     ),
@@ -106,6 +107,7 @@ function stateOf({ version, config }: View): ControlState {
       buckets.flatMap(([name, { drop: _, ...row }]) => (row.version === undefined ? [] : [[name, row]])),
     ),
     drops: buckets.flatMap(([bucket, { drop }]) => (drop ? [{ ...drop, bucket }] : [])),
+    ...(config.declaredBucketsOnly && { declaredBucketsOnly: true }),
     ...(config.defaultKey && { defaultKey: { exempt: config.defaultKey.plainBuckets } }),
   } as unknown as ControlState;
 }
@@ -130,7 +132,7 @@ async function readHomes(client: NodeClient, { config }: View): Promise<Map<stri
   const { homes } = config.homes ? await client.get("/cluster/homes") : { homes: [] };
   let next = 1;
   return new Map(
-    homes.map(({ home, version, buckets, regions = {}, shards, outside, together, holders }) => {
+    homes.map(({ home, version, buckets, regions = {}, shards, outside, together, segment, holders }) => {
       const first = next;
       next += holders.length;
       const settings = {
@@ -139,6 +141,7 @@ async function readHomes(client: NodeClient, { config }: View): Promise<Map<stri
         shards,
         outside,
         together,
+        ...storedSegment(segment),
       };
       return [home, { home, version, first, holders: holders.map(({ holds }) => ({ holds })), ...settings } as Home];
     }),

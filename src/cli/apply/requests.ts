@@ -19,6 +19,7 @@ export interface StepRequest {
 export const STALL_MS: number = 2 * SET_MS;
 
 const ROUTES: Readonly<Record<Kind, string>> = {
+  switch: "/cluster/declared-buckets-only",
   home: "/cluster/homes",
   bucket: "/v1/buckets",
   schema: "/v1/schemas",
@@ -30,7 +31,7 @@ const ROUTES: Readonly<Record<Kind, string>> = {
 };
 
 export function routeOf({ kind, name }: Address): string {
-  return `${ROUTES[kind]}/${encodeURIComponent(name)}`;
+  return kind === "switch" ? ROUTES[kind] : `${ROUTES[kind]}/${encodeURIComponent(name)}`;
 }
 
 export function requestFor(step: Step): StepRequest {
@@ -38,13 +39,24 @@ export function requestFor(step: Step): StepRequest {
     ...(step.prefix && { prefix: step.prefix }),
     ...(step.kind === "home" && { timeoutMs: String(SET_MS) }),
   };
-  return { method: step.after ? "PUT" : "DELETE", path: routeOf(step), query, body: bodyOf(step) };
+  const body = bodyOf(step);
+  return { method: body === undefined ? "DELETE" : "PUT", path: routeOf(step), query, body };
 }
 
 function bodyOf(step: Step): unknown {
+  // The checks have made sure that the file declares each bucket which this creates.
+  if (step.kind === "switch") return step.after?.value ? { on: true, create: true } : { on: false };
   if (!step.after) return undefined;
-  if (step.kind === "bucket")
-    return { type: null, quota: null, history: null, ttl: null, ...(fileFormOf(step.after) as object) };
+  if (step.kind === "bucket") {
+    const removed = {
+      type: null,
+      quota: null,
+      history: null,
+      ttl: null,
+      ...(step.before?.value.unique && { unique: null }),
+    };
+    return { ...removed, ...(fileFormOf(step.after) as object) };
+  }
   if (step.kind === "role") return { grants: step.after.value };
   if (step.kind === "table") return requestOf(step.after.value);
   if (step.kind !== "home") return step.after.value;

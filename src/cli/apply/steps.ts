@@ -8,6 +8,8 @@ import { type Change, type ChangeOf, changesOf, type Plan } from "./plan.ts";
 //
 // The order works on an empty cluster, and after each step a user can do only what the old or the new configuration allows. So homes,
 // settings, schemas and limits come before the rights that let users write, and they are removed only after those rights.
+// `declaredBucketsOnly` is turned on first and off last, and a home comes before its buckets. So if a step fails, no write can create
+// a bucket outside its home.
 
 /** A part of a change. `before` is the item as the cluster had it before the first step. */
 export type Step = Change & { readonly isResharding?: true };
@@ -17,7 +19,9 @@ export function stepsOf(plan: Plan): Step[] {
   const removed = (kind: Kind): Change[] => plan.changes.filter((change) => change.kind === kind && !change.after);
   const homes = changesOf(plan, "home").flatMap(homeSteps);
   const roles = changesOf(plan, "role").map((change) => roleSteps(change, changesOf(plan, "issuer")));
+  const switches = changesOf(plan, "switch");
   return [
+    ...switches.filter(({ after }) => after?.value),
     // A renamed issuer needs the URL of the old one, and a renamed table may need its place.
     ...removed("issuer"),
     ...removed("table"),
@@ -27,6 +31,7 @@ export function stepsOf(plan: Plan): Step[] {
     ...set("issuer"),
     ...roles.flatMap(({ late }) => late ?? []),
     ...(["role", "limits", "policy", "schema", "bucket", "home"] as const).flatMap(removed),
+    ...switches.filter(({ after }) => !after?.value),
     // Last, because the command waits for each resharding to end.
     ...homes.filter(({ isResharding }) => isResharding),
   ];

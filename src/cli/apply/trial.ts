@@ -8,7 +8,7 @@ import type { ControlState } from "../../core/metadata/state.ts";
 import { InputError } from "../../kernel/assert.ts";
 import { BUILT_IN } from "../../security/auth/built-in-roles.ts";
 import { exactText } from "../framework/exact-json.ts";
-import { type ItemOf, pathOf } from "./items.ts";
+import { type Item, type ItemOf, pathOf } from "./items.ts";
 import type { Mistake } from "./mistakes.ts";
 import type { Step } from "./steps.ts";
 
@@ -31,6 +31,13 @@ export function trySteps(start: ControlState, steps: readonly Step[]): Mistake[]
     }
   }
   return mistakes;
+}
+
+/** The feature level that a cluster needs for these items. */
+export function levelFor(state: ControlState, items: readonly Item[]): number {
+  const wanted = items.filter(({ kind, value }) => kind !== "limits" && (kind !== "switch" || value));
+  const commands = wanted.map((item) => commandOf(state, { ...item, before: item, after: item } as Step));
+  return Math.max(0, ...commands.map((command) => levelNeeded(command as Command)));
 }
 
 function mistakeOf(step: Step, { roles }: ControlState, { slug, message }: InputError): Mistake {
@@ -67,6 +74,8 @@ function commandOf(state: ControlState, step: Step): object {
   const keys = { bucket: name, ...(prefix && { prefix }) };
   const value = step.after?.value ?? null;
   switch (step.kind) {
+    case "switch":
+      return { kind: "set-declared-buckets-only", on: value === true, create: [] };
     case "bucket":
       return { kind: "set-bucket", bucket: name, settings: step.after ? settingsOf(step.after) : null };
     case "schema":
@@ -92,6 +101,6 @@ function commandOf(state: ControlState, step: Step): object {
 }
 
 function settingsOf({ value }: ItemOf<"bucket">): object {
-  const { type = null, quotaBytes = null, historyMs = null, ttlMs } = value;
-  return { type, requiresContext: false, quotaBytes, historyMs, ...(ttlMs && { ttlMs }) };
+  const { type = null, quotaBytes = null, historyMs = null, ttlMs, unique } = value;
+  return { type, requiresContext: false, quotaBytes, historyMs, ...(ttlMs && { ttlMs }), ...(unique && { unique }) };
 }

@@ -2,9 +2,9 @@ import { sorted } from "../../core/metadata/state.ts";
 import { BUILT_IN } from "../../security/auth/built-in-roles.ts";
 import { clientWarnings, regionWarnings } from "../framework/name-checks.ts";
 import { prefixWarnings, rightWarnings } from "../framework/pattern-warnings.ts";
-import { nullColumns } from "../framework/schema-fields.ts";
+import { nullColumns, rulesOut } from "../framework/schema-fields.ts";
 import { idleConditions } from "../security/idle-conditions.ts";
-import { type Item, ofKind, pathOf, schemaIn } from "./items.ts";
+import { type Item, type ItemOf, ofKind, pathOf, schemaIn } from "./items.ts";
 import type { Mistake } from "./mistakes.ts";
 import { type Change, changesOf, type Plan } from "./plan.ts";
 import type { Cluster } from "./read-cluster.ts";
@@ -29,11 +29,29 @@ async function flawsOfItem(item: Item | undefined, items: readonly Item[]): Prom
       ...item.value.flatMap(rightWarnings),
       ...(await idleConditions((bucket, start) => schemaIn(items, bucket, start), item.value)),
     ];
-  if (item?.kind === "policy") return prefixWarnings(item.prefix, "prefix");
+  if (item?.kind === "bucket")
+    return (item.value.unique ?? [])
+      .filter((prefix) => prefixWarnings(prefix).length > 0)
+      .map((prefix) => `the unique prefix ${prefix} is plain text, without wildcards or placeholders`);
+  if (item?.kind === "policy") return [...prefixWarnings(item.prefix, "prefix"), ...idleFields(item, items)];
   if (item?.kind !== "table") return [];
-  const { bucket, prefix = "", columns } = item.value;
+  const { bucket, prefix = "" } = item.value;
   const schema = schemaIn(items, bucket, prefix);
-  return [...prefixWarnings(prefix, "prefix"), ...(schema.hasExceptions ? [] : nullColumns(schema, columns))];
+  return [
+    ...prefixWarnings(prefix, "prefix"),
+    ...(schema.hasExceptions ? [] : nullColumns(schema, valueColumns(item))),
+  ];
+}
+
+function idleFields({ name, prefix = "", value }: ItemOf<"policy">, items: readonly Item[]): string[] {
+  const { schema, hasExceptions } = schemaIn(items, name, prefix);
+  const idle = Object.keys(value.fields ?? {}).filter((field) => !hasExceptions && rulesOut(schema, [field]));
+  return idle.map((field) => `the policy of ${field} never applies: the schema of these keys allows no such field`);
+}
+
+/** The columns that come from a record's value, and not from its key. */
+function valueColumns({ value }: ItemOf<"table">): ItemOf<"table">["value"]["columns"] {
+  return value.columns.filter(({ segment }) => segment === undefined);
 }
 
 /** Returns the issuers that would lose their `rolesClaim`. At the trial issuer, users choose their claims, so a claim protects nothing. */
@@ -58,9 +76,9 @@ function warningsOfChange(change: Change, items: readonly Item[], { state }: Clu
   if (!change.after) return [];
   switch (change.kind) {
     case "table": {
-      const { bucket, prefix = "", columns } = change.after.value;
+      const { bucket, prefix = "" } = change.after.value;
       const schema = schemaIn(items, bucket, prefix);
-      return schema.hasExceptions ? nullColumns(schema, columns) : [];
+      return schema.hasExceptions ? nullColumns(schema, valueColumns(change.after)) : [];
     }
     case "policy":
       return regionWarnings(

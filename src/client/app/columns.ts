@@ -1,6 +1,6 @@
 // Derives the columns of an SQL table from the shape of its records: `createdAt: z.int()` becomes the integer column `created_at`.
 
-import type { Path } from "../places.ts";
+import { isObject, type Path } from "../places.ts";
 import type { ColumnConfiguration } from "./configuration.ts";
 import { outputSchemaOf } from "./json-schema.ts";
 import { DeclarationError, defaultOf, placeIn, type Shape } from "./shape.ts";
@@ -53,6 +53,24 @@ export function columnsOf(shape: Shape, place: string): ColumnConfiguration[] {
       `a table can have ${COLUMNS_MAX} columns, but these fields and their old names need ${columns.size}: give the table the columns that your queries use`,
     );
   return [...columns.values()];
+}
+
+/** Adds a text column for each segment of the key. @param place the place of the table */
+export function withSegments(
+  columns: readonly ColumnConfiguration[],
+  segments: Readonly<Record<string, number>>,
+  place: string,
+): ColumnConfiguration[] {
+  if (!isObject(segments)) throw new DeclarationError(`${place}.segments`, "expected an object such as { tenant: 2 }");
+  const added = Object.entries(segments).map(([name, segment]): ColumnConfiguration => {
+    if (OWN_COLUMNS.includes(name) || columns.some((column) => column.name === name))
+      throw new DeclarationError(
+        placeIn(`${place}.segments`, name),
+        "the table has this column already: choose another name",
+      );
+    return { name, type: "text", path: [], segment };
+  });
+  return [...columns, ...added];
 }
 
 function problemOfName(name: string, others: ReadonlyMap<string, ColumnConfiguration>): string | undefined {

@@ -11,6 +11,8 @@ export const FORMAT_KEYWORD = "x-starling-format";
 export const REQUIRED_KEYWORD = "x-starling-required";
 
 export interface Configuration {
+  /** If true, the cluster refuses writes to buckets that nobody has declared or created. */
+  readonly declaredBucketsOnly?: boolean;
   readonly buckets?: Readonly<Record<string, BucketConfiguration>>;
   /** The rights of each role, written as for `starling role set`. */
   readonly roles?: Readonly<Record<string, readonly string[]>>;
@@ -27,6 +29,8 @@ export interface BucketConfiguration {
   readonly quota?: string;
   readonly history?: string;
   readonly ttl?: string;
+  /** Under these prefixes, at most one creation of a key succeeds until its record is deleted. An empty list removes them. */
+  readonly unique?: readonly string[];
   /** A JSON Schema for each prefix of keys. The prefix "" is the whole bucket. */
   readonly schemas?: Readonly<Record<string, object | boolean>>;
   /** A conflict policy for each prefix of keys. */
@@ -38,6 +42,8 @@ export interface PolicyConfiguration {
   readonly policy: string;
   readonly regions?: readonly string[];
   readonly settle?: boolean;
+  /** The policies of single fields, such as `{ lastActivity: "max" }`. Conflicts in these fields are resolved automatically. */
+  readonly fields?: Readonly<Record<string, string>>;
   readonly w?: string;
   readonly r?: string;
 }
@@ -65,6 +71,8 @@ export interface ColumnConfiguration {
   readonly type?: "text" | "integer" | "real" | "boolean" | "json";
   /** The stored names that lead to the value. The default is the column's name. */
   readonly path?: readonly string[];
+  /** The column has this segment of the key, counted from 1, instead of a value. Its default type is `text`. */
+  readonly segment?: number;
   /** The column's value if the record has none at the path. */
   readonly default?: unknown;
 }
@@ -77,7 +85,10 @@ export interface HomeConfiguration {
   /** If this is left out, an existing home keeps its shards, and a new home gets 16. */
   readonly shards?: number;
   readonly outside?: string;
+  /** The separator of a key's segments. Keys with the same `segment` share a shard. */
   readonly together?: string;
+  /** Counted from 1, which is the default. Declared keys begin with their kind, so they need 2 or more. */
+  readonly segment?: number;
 }
 
 /** The options of `starling limits set`. */

@@ -3,7 +3,8 @@
 import type { DeclaredBucket } from "../codec.ts";
 import { isObject } from "../places.ts";
 import type { ValueOf } from "../types.ts";
-import { columnsOf } from "./columns.ts";
+import { withStoredNames } from "./bucket-rules.ts";
+import { columnsOf, withSegments } from "./columns.ts";
 import type { BucketConfiguration, Configuration, TableConfiguration } from "./configuration.ts";
 import { recordSchemaOf } from "./json-schema.ts";
 import type { Kind, TypeOf } from "./kinds.ts";
@@ -22,7 +23,11 @@ export interface BucketDeclaration extends BucketConfiguration {
 }
 
 /** Without `columns`, the table has a column for each field of its records. */
-export type TableDeclaration = Omit<TableConfiguration, "columns"> & Partial<Pick<TableConfiguration, "columns">>;
+export type TableDeclaration = Omit<TableConfiguration, "columns"> &
+  Partial<Pick<TableConfiguration, "columns">> & {
+    /** Further columns, each with a segment of the key, counted from 1: `{ tenant: 2 }`. */
+    readonly segments?: Readonly<Record<string, number>>;
+  };
 
 export interface App<D extends Declaration = Declaration> {
   /** Pass one of these to the client's `bucket`, in place of a name. */
@@ -80,23 +85,26 @@ function shapesOf(bucket: string, given: BucketDeclaration): Shapes {
 function configurationOf(declaration: Declaration, shapes: ReadonlyMap<string, Shapes>): Configuration {
   const { buckets, tables, ...others } = declaration;
   checkRights(declaration.roles ?? {}, prefixesOf(declaration, shapes));
-  const bucketOf = ({ records: _, ...given }: BucketDeclaration, bucket: string): BucketConfiguration => {
+  const bucketOf = ({ records: _, ...declared }: BucketDeclaration, bucket: string): BucketConfiguration => {
+    const given = withStoredNames(declared, shapes.get(bucket) ?? new Map(), placeIn("buckets", bucket));
     const derived = [...(shapes.get(bucket) ?? [])].map(([prefix, shape]) => [
       prefix,
       recordSchemaOf(shape, recordsPlace(bucket, prefix)),
     ]);
     return derived.length > 0 ? { ...given, schemas: { ...given.schemas, ...Object.fromEntries(derived) } } : given;
   };
-  const tableOf = (table: TableDeclaration, name: string): TableConfiguration => {
-    const { bucket, prefix = "", columns } = table;
-    if (columns) return { ...table, columns };
+  const derivedColumns = ({ bucket, prefix = "" }: TableDeclaration, name: string): TableConfiguration["columns"] => {
     const [declared, shape] = [...(shapes.get(bucket) ?? [])].find(([other]) => prefix.startsWith(other)) ?? [];
     if (!shape)
       throw new DeclarationError(
         placeIn("tables", name),
         `the bucket ${bucket} declares no records for the prefix ${JSON.stringify(prefix)}: correct the prefix, or give columns`,
       );
-    return { ...table, columns: columnsOf(shape, recordsPlace(bucket, declared as string)) };
+    return columnsOf(shape, recordsPlace(bucket, declared as string));
+  };
+  const tableOf = ({ segments, ...table }: TableDeclaration, name: string): TableConfiguration => {
+    const columns = table.columns ?? derivedColumns(table, name);
+    return { ...table, columns: segments ? withSegments(columns, segments, placeIn("tables", name)) : columns };
   };
   return {
     ...(buckets && { buckets: mapValues(buckets, bucketOf) }),
