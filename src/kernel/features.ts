@@ -37,6 +37,8 @@ export const FEATURES = {
   segmentColumns: 7,
   /** A [home](docs/concepts/homes.md) can keep keys together by another segment than the first. */
   segmentGroups: 7,
+  /** A cluster can refuse writes to [buckets](docs/concepts/buckets.md) that nobody has declared or created. */
+  declaredBuckets: 7,
 } as const;
 
 export type Feature = keyof typeof FEATURES;

@@ -10,6 +10,7 @@ const FINAL: ReadonlyMap<string, number> = new Map([
   ["bucket-type", 409],
   ["bucket-dropping", 409],
   ["bucket-dropped", 409],
+  ["bucket-undeclared", 409],
   ["document-too-large", 413],
   ["row-too-large", 413],
   ["write-too-large", 413],

@@ -176,6 +176,7 @@ export class Staging {
     const { rules } = this.#local.replica.owners;
     const { closed = null, quotaBytes = null } = rules.byBucket?.get(bucket) ?? {};
     mustBeOpen(bucket, closed);
+    rules.mustBeDeclared(bucket);
     if (quotaBytes === null) return;
     const freedBytes = bodiesIn({ cells: replaced }).reduce((sum, { size }) => sum + size, 0);
     const usedBytes = rules.usedBytes(bucket);

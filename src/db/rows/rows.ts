@@ -31,7 +31,10 @@ export { ignoreTransient, isTransient, Unavailable } from "../../replica/api.ts"
 // get a projection. Their rights are about certificates, services and objects, so each protocol checks its own.
 
 /** One write of a gateway. Without `seen` it replaces this node's current values. */
-export type Change = Pick<ClientWrite, "bucket" | "key" | "ops" | "guard" | "life" | "reason" | "settles"> &
+export type Change = Pick<
+  ClientWrite,
+  "bucket" | "key" | "ops" | "guard" | "life" | "reason" | "settles" | "isOfObjectStore"
+> &
   Partial<Pick<ClientWrite, "seen">>;
 
 /** The client for which a gateway writes; null if the node writes by itself. */

@@ -1,6 +1,7 @@
 import { InputError } from "../../kernel/assert.ts";
 import { isMarkKey } from "../../kernel/device-mark-keys.ts";
 import type { RowKey } from "../../storage/store.ts";
+import { ProblemError } from "../../kernel/problem-error.ts";
 
 // A replica's local view of bucket settings, so that a write checks them without asking the control plane (I10).
 
@@ -59,6 +60,18 @@ export class BucketRules {
   readonly bytesHere: Map<string, number> = new Map();
   /** Bytes in the other shards of this replica's home, as their holders last reported. */
   bytesElsewhere: (bucket: string) => number = () => 0;
+
+  /** True if the cluster takes writes only to declared buckets, and this is none. */
+  isUndeclared: (bucket: string) => boolean = () => false;
+
+  mustBeDeclared(bucket: string): void {
+    if (this.isUndeclared(bucket))
+      throw new ProblemError(
+        "bucket-undeclared",
+        `this cluster takes writes only to declared buckets, and bucket ${bucket} is none: declare it and run \`starling apply\`, or run \`starling bucket create ${bucket}\``,
+        { status: 409 },
+      );
+  }
 
   set(byBucket: ReadonlyMap<string, BucketRule> | null): void {
     if (byBucket === this.byBucket) return;

@@ -79,6 +79,8 @@ export interface ClientWrite extends IdempotentWrite, Authorship {
   readonly hasOwnOpsLimit?: true;
   /** The write resolves a conflict, so it is accepted even if disk space is low. */
   readonly settles?: boolean;
+  /** The object store writes only to buckets that its clients have created, so its buckets need no declaration. */
+  readonly isOfObjectStore?: true;
   /** Checks the row inside the transaction, before anything is planned. It throws InputError to refuse the write
    *  (If-Match). `alike` has other rows in which clients had written the same; `ends` says when the values expire. The
    *  replica adds the stored row. */

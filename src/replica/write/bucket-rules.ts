@@ -3,7 +3,7 @@ import { BRINGS_VALUES, slotTypeOf, slotTypeOfOp } from "../../../crdt/index.ts"
 import { InputError } from "../../kernel/assert.ts";
 import { isMarkKey, UPLOAD_KEYS } from "../../kernel/device-mark-keys.ts";
 import { isHoldType } from "../escrow/hold.ts";
-import { type BucketRule, mustBeOpen } from "../types/bucket-rules.ts";
+import { type BucketRule, type BucketRules, mustBeOpen } from "../types/bucket-rules.ts";
 import type { ClientWrite } from "../types/records.ts";
 
 // Enforces a bucket's settings and its quota on local writes.
@@ -13,7 +13,7 @@ import type { ClientWrite } from "../types/records.ts";
  *  @param usedBytes the bytes of the whole bucket, as far as this replica knows them */
 export function checkBucketRule(request: ClientWrite, rule: BucketRule, usedBytes: number): void {
   const { bucket, ops, settles, endsHolds } = request;
-  const valueOps = ops.filter((op) => "back" in op || ("slot" in op && BRINGS_VALUES[op.slot.op]));
+  const valueOps = ops.filter(bringsValues);
   if (valueOps.length === 0) return;
   // A device's mark is exempt: the items of its batch are checked. But a part of an upload admitted before a drop must
   // not outlive the drop.
@@ -33,6 +33,16 @@ export function checkBucketRule(request: ClientWrite, rule: BucketRule, usedByte
       `bucket ${bucket} has ${usedBytes} bytes, and its quota is ${rule.quotaBytes}: delete records, or raise the quota`,
     );
 }
+
+/** Throws `bucket-undeclared` if the write adds values to a bucket that the cluster doesn't let clients write to. */
+export function checkDeclared(request: ClientWrite, rules: BucketRules): void {
+  const { bucket, key, ops, settles, endsHolds, isOfObjectStore } = request;
+  if (!rules.isUndeclared(bucket) || settles || endsHolds || isOfObjectStore) return;
+  if (isMarkKey(key) && !key.startsWith(UPLOAD_KEYS)) return;
+  if (ops.some(bringsValues)) rules.mustBeDeclared(bucket);
+}
+
+const bringsValues = (op: Op | BackOp): boolean => "back" in op || ("slot" in op && BRINGS_VALUES[op.slot.op]);
 
 /** The types of record that an operation writes. A hold has none, so that it may lie in the bucket of its counter. */
 function typesOf(op: Op | BackOp): string[] {

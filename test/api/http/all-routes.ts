@@ -171,6 +171,7 @@ export const ROUTES: readonly string[] = [
   "post /v1/tokens",
   "post /v1/tokens/{id}/renew",
   "put /cluster/conflicts/policies",
+  "put /cluster/declared-buckets-only",
   "put /cluster/homes/{id}",
   "put /cluster/nodes/{id}/maintenance",
   "put /cluster/routing",

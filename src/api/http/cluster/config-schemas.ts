@@ -32,6 +32,7 @@ export const config = z
         homes: z.record(z.string(), tree).optional(),
         pins: z.record(z.string(), tree).optional(),
         buckets: z.record(z.string(), tree),
+        declaredBucketsOnly: z.literal(true).optional(),
         policies: z.record(z.string(), tree),
         tables: z.record(z.string(), tree),
         joinTokens: z.record(z.string(), tree),

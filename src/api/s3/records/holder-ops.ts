@@ -142,7 +142,7 @@ function writeOwn(
   writer: Writer,
 ): Promise<null> {
   return storage.bodies.holding(body, async () => {
-    if (reach === "node") await storage.records.commit(writer, [change]);
+    if (reach === "node") await storage.records.commit(writer, [{ ...change, isOfObjectStore: true }]);
     else
       await storage.write(writer, [{ ...change, settles: ignoresQuota }], {
         reach,

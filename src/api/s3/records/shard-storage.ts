@@ -103,7 +103,10 @@ export class ShardStorage extends StorageBase {
     const [first] = changes;
     if (options.hasChunks && this.#isEverywhere) this.#mustNotBeDraining();
     const awaited = this.records.levelOf(first.bucket);
-    const results = await this.records.commit(writer, changes);
+    const results = await this.records.commit(
+      writer,
+      changes.map((change) => ({ ...change, isOfObjectStore: true })),
+    );
     return () => this.#confirm(first, results, awaited, options);
   }
 
