@@ -1,7 +1,7 @@
 import { InputError } from "../../kernel/assert.ts";
 import { isMarkKey } from "../../kernel/device-mark-keys.ts";
-import type { RowKey } from "../../storage/store.ts";
 import { ProblemError } from "../../kernel/problem-error.ts";
+import type { RowKey } from "../../storage/store.ts";
 
 // A replica's local view of bucket settings, so that a write checks them without asking the control plane (I10).
 

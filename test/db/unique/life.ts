@@ -13,8 +13,8 @@ import { type Creation, type History, violationsIn } from "./history.ts";
 
 const STEPS = 30;
 const KEYS = ["user/a", "user/b"];
-const ACTIONS = "race race create delete delete update update read".split(" ");
-const FAULTS = "cut cut one-way heal heal heal crash crash stall clock".split(" ");
+const ACTIONS = "race create create delete delete delete update update read".split(" ");
+const FAULTS = "cut cut one-way heal heal crash stall clock clock".split(" ");
 const POLICIES = [{ show: "lww" }, { show: "fww", settle: true }, { show: "max", settle: true }, { show: "siblings" }];
 const CLIENT_TIMEOUT_MS = 5_000;
 const ATTEMPTS_MAX = 60;
@@ -29,6 +29,8 @@ class Life {
   readonly #open: Promise<unknown>[] = [];
   #count = 0;
   #isOver = false;
+  /** Mostly only one node is cut off, so that the others have a majority. */
+  #cutOff: string | null = null;
 
   constructor(c: SimCluster, seed: number) {
     this.#c = c;
@@ -45,7 +47,7 @@ class Life {
       if (step === moveAt) this.#open.push(this.#move());
       if (rng.below(3) === 0) this.#strike(pick(FAULTS, rng), node);
       else this.#open.push(this.#act(pick(ACTIONS, rng), node, pick(KEYS, rng)));
-      await c.kernel.sleep(pick([0, 40, 100, 200, 400, 1_000, 3_000], rng));
+      await c.kernel.sleep(pick([0, 100, 400, 1_000, 1_000, 3_000, 6_000], rng));
     }
     this.#isOver = true;
     c.heal();
@@ -65,10 +67,14 @@ class Life {
     const [c, rng] = [this.#c, this.#rng];
     const { node, running } = c.member(name);
     const others = c.names.filter((other) => other !== name);
-    if (fault === "cut") for (const other of others) c.kernel.cut(name, other);
-    else if (fault === "one-way") for (const other of others) c.kernel.cut(other, name, { oneWay: true });
-    else if (fault === "heal") c.heal();
-    else if (fault === "stall") c.stall(name, rng.below(12_000));
+    if (fault === "heal") {
+      c.heal();
+      this.#cutOff = null;
+    } else if (fault === "cut" || fault === "one-way") {
+      if (this.#cutOff && rng.below(4) > 0) return;
+      this.#cutOff = name;
+      for (const other of others) c.kernel.cut(other, name, { oneWay: fault === "one-way" });
+    } else if (fault === "stall") c.stall(name, rng.below(12_000));
     else if (fault === "clock") node?.clock.jump(pick([300, 20_000, 3_600_000], rng) * pick([1, -1], rng));
     else if (running) {
       c.crash(name, "machine");
@@ -120,13 +126,12 @@ class Life {
   async #create(first: string, key: string): Promise<void> {
     const [{ kernel, names }, rng] = [this.#c, this.#rng];
     const name = `creation-${++this.#count}`;
-    if (rng.below(6) === 0) this.#open.push(this.#strikeSoon(first));
+    if (rng.below(5) === 0 && !this.#cutOff) this.#open.push(this.#strikeSoon(first));
     let outcome: Creation["outcome"] = "refused";
     for (let attempt = 0, node = first; attempt < ATTEMPTS_MAX; attempt++, node = pick(names, rng)) {
       const headers = { "if-none-match": "*", "idempotency-key": name };
       const reply = await this.#write(node, key, "owner", name, headers);
       const type = reply?.json?.type;
-        console.log(Math.round(kernel.nowMs), name, key, node, reply?.status, type, reply?.json?.detail?.slice(0, 60));
       if (reply && reply.status < 300) outcome = "won";
       else if (type === "key-taken") outcome = "lost";
       else if (reply?.status !== 503 || type === "no-holder") outcome = "unknown";
@@ -136,12 +141,22 @@ class Life {
     this.history.creations.push({ key, name, outcome, endMs: kernel.nowMs });
   }
 
+  /** Cuts the node off soon, often in the moment in which it has written a value, and perhaps lets it crash. */
   async #strikeSoon(node: string): Promise<void> {
-    await this.#c.kernel.sleep(this.#rng.below(this.#rng.below(2) === 0 ? 30 : 700));
-    if (this.#isOver) return;
-    this.#strike("cut", node);
-    await this.#c.kernel.sleep(this.#rng.below(200));
-    if (!this.#isOver && this.#rng.below(2) === 0) this.#strike("crash", node);
+    const [c, rng] = [this.#c, this.#rng];
+    const { promise, resolve } = Promise.withResolvers<void>();
+    const cut = (): void => {
+      stop?.();
+      if (!this.#isOver) this.#strike("cut", node);
+      resolve();
+    };
+    const stop = c.member(node).running?.replica.subscribe((event) => {
+      if (event.kind === "committed" && event.row.cells.size > 0) cut();
+    });
+    const isTimedOut = c.kernel.sleep(pick([rng.below(700), 2_000, 2_000], rng)).then(() => true);
+    if (await Promise.race([promise, isTimedOut])) cut();
+    await c.kernel.sleep(rng.below(200));
+    if (!this.#isOver && rng.below(2) === 0) this.#strike("crash", node);
   }
 
   async #read(node: string, key: string, session: string, level: string, headers = {}): Promise<Reply | null> {
@@ -155,7 +170,7 @@ class Life {
   }
 
   async #readInSession(key: string): Promise<void> {
-    for (let token: string | null = null; !this.#isOver; await this.#c.kernel.sleep(300)) {
+    for (let token: string | null = null; !this.#isOver; await this.#c.kernel.sleep(600)) {
       const headers: object = token ? { "starling-session": token } : {};
       const node = pick(this.#c.names, this.#rng);
       const reply = await this.#read(node, key, `session of ${key}`, token ? "&r=session" : "", headers);

@@ -12,6 +12,7 @@ import * as balancerSchedule from "../../../../src/cluster/placement/balancer/sc
 import * as bucketMoves from "../../../../src/cluster/placement/migration/bucket-moves.ts";
 import * as fieldProvenance from "../../../../src/core/conflicts/field-provenance.ts";
 import * as jsonText from "../../../../src/core/conflicts/json-text.ts";
+import * as metadataCommands from "../../../../src/core/metadata/commands.ts";
 import * as drops from "../../../../src/core/metadata/drops.ts";
 import * as homes from "../../../../src/core/metadata/homes.ts";
 import * as moves from "../../../../src/core/metadata/moves.ts";
@@ -247,6 +248,7 @@ snapshots, it is the records of one leaf, of which a replica has 65,536.`,
       ],
       ["prefixes with a policy, per bucket", count(metadataSchemas.MAX.prefixes)],
       ["fields that a policy names", count(metadataSchemas.MAX.policyFields)],
+      ["buckets that `declared-buckets-only --create` creates", count(metadataCommands.CREATED_AT_ONCE)],
       ["unique prefixes, per bucket", count(metadataSchemas.MAX.prefixes)],
       ["interrupted creations of one unique key whose retries learn that they have lost", count(awards.LOSERS_MAX)],
       ["previous policies kept", count(metadataSchemas.MAX.policyHistory)],
