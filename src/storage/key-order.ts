@@ -1,4 +1,4 @@
-import type { RowKey } from "./store.ts";
+import type { KeyRange, RowKey } from "./store.ts";
 
 // The collation of keys: by UTF-8 bytes, as in SQLite, so that all stores and merges sort alike.
 
@@ -19,6 +19,19 @@ export function compareUtf8(a: string, b: string): number {
     return left - right;
   }
   return a.length - b.length;
+}
+
+/** The order in which a scan meets keys. */
+export function scanOrder(isReverse: boolean | undefined): (a: string, b: string) => number {
+  return isReverse ? (a, b) => compareUtf8(b, a) : compareUtf8;
+}
+
+/** Splits sorted keys where a scan begins, for a binary search. The result holds for the keys above the split. A forward scan reads
+ *  those, and a reverse scan reads the others. */
+export function isAboveStart({ prefix, after, isReverse }: KeyRange): (key: string) => boolean {
+  if (!isReverse) return (key) => compareUtf8(key, prefix) >= 0 && (after === undefined || compareUtf8(key, after) > 0);
+  return (key) =>
+    (compareUtf8(key, prefix) > 0 && !key.startsWith(prefix)) || (after !== undefined && compareUtf8(key, after) >= 0);
 }
 
 export function compareRowKeys(a: RowKey, b: RowKey): number {

@@ -84,6 +84,15 @@ export class NaiveStore {
         limit,
         maxBytes,
       ),
+      reverseKeys: within(
+        ofBucket
+          .filter(
+            (row) => (after === undefined || byKey(row, { bucket, key: after }) < 0) && row.key.startsWith(prefix),
+          )
+          .reverse(),
+        limit,
+        maxBytes,
+      ),
       slots: inSlots,
       inSnapshot: inSlots,
       buckets: [...BUCKETS]

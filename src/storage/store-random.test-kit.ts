@@ -157,6 +157,7 @@ async function runReads(store: Store, query: Query) {
     rows: await store.readRows(everyKey, Number.POSITIVE_INFINITY),
     firstRows: await store.readRows(everyKey, maxBytes),
     keys: await store.scanKeys(range),
+    reverseKeys: await store.scanKeys({ ...range, isReverse: true }),
     slots: await rowsInSlots(store, ...slots),
     inSnapshot,
     buckets: await store.buckets(),

@@ -172,6 +172,23 @@ function orderClaims(subject: StoreSubject): void {
       }
     }));
 
+  it("are found in reverse by any prefix, after any key, and within any limit", () =>
+    withStore(subject, async (store) => {
+      const others = [rowOf("a", "a", ""), rowOf("b.c", "a", "")];
+      await store.commit(commitOf({ rows: [...ODD_KEYS.map((key) => rowOf("b", key, "")), ...others] }));
+      for (const prefix of ["", "a", "a\0", "\u{10ffff}", "é", "zz", "\uffff", "😀"])
+        for (const after of [undefined, "", "a", "a\0b", "b", "\uffff", "😀", "\u{10ffff}\u{10ffff}"]) {
+          const isPast = (key: string) =>
+            after === undefined || Buffer.compare(Buffer.from(key), Buffer.from(after)) < 0;
+          const expected = ODD_KEYS.filter((key) => key.startsWith(prefix) && isPast(key)).reverse();
+          const range = { bucket: "b", prefix, isReverse: true, ...ALL, ...(after !== undefined && { after }) };
+          const keys = async (bounds: object) => (await store.scanKeys({ ...range, ...bounds })).map(({ key }) => key);
+          expect(await keys({})).toEqual(expected);
+          expect(await keys({ limit: 2 })).toEqual(expected.slice(0, 2));
+          expect(await keys({ maxBytes: 0 })).toEqual(expected.slice(0, 1));
+        }
+    }));
+
   it("are counted by bucket, in order, without the empty ones", () =>
     withStore(subject, async (store) => {
       const rows = ["b", "a", "$system", "b", "b.c"].map((bucket, i) => rowOf(bucket, `k${i}`, ""));

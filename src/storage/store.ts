@@ -168,7 +168,10 @@ export type RowRead = Omit<StoredRow, "body"> & { readonly body: Uint8Array | nu
 export interface KeyRange {
   readonly bucket: string;
   readonly prefix: string;
+  /** Exclusive, in the direction of the scan. */
   readonly after?: string;
+  /** True for descending order. */
+  readonly isReverse?: boolean | undefined;
   readonly limit: number;
   readonly maxBytes: number;
 }

@@ -1,5 +1,6 @@
 import { describe, expect, it } from "vitest";
 import { utf8 } from "../../src/kernel/bytes.ts";
+import { markKey, marksOfDevice } from "../../src/kernel/device-mark-keys.ts";
 import { type AgreedKey, BucketKeys } from "../../src/replica/encryption/bucket-keys.ts";
 import type { WrappingKeys } from "../../src/runtime/env/env.ts";
 import { EMPTY_IMAGE } from "../../src/storage/memory/image.ts";
@@ -119,6 +120,20 @@ describe("a bucket with a key", () => {
       expect(cluster.holds(secret)).toBe(false);
     });
     expect(cluster.failures).toEqual([]);
+  });
+
+  it("is scanned in reverse, past the marks of devices", async () => {
+    const cluster = new SealedCluster(["eu"]);
+    await cluster.kernel.run(async () => {
+      await cluster.startAll();
+      await cluster.agree("eu", (await cluster.keys.get("eu")?.wrap("test", undefined)) as AgreedKey);
+      const keys = ["\u{10ffff}z", "\u{10ffff}a", "😀", "\uffff", "a"];
+      for (const key of [...keys, markKey(marksOfDevice("phone"), 0)]) await cluster.at("eu").write(put(key, key));
+      const { rows } = await cluster
+        .at("eu")
+        .scan({ bucket: "test", prefix: "", isReverse: true, limit: 9, maxBytes: 9_999 });
+      expect(rows.flatMap(({ row }) => valuesOf(row).registers)).toEqual(keys);
+    });
   });
 
   it("seals what was there before, and says where it can't", async () => {

@@ -92,6 +92,13 @@ describe("a damaged index", () => {
     await expectSound("rows");
   });
 
+  it.each(Object.entries(faults))("hides no row from a reverse scan, if an entry %s", async (_, fault) => {
+    await openWith("rows_by_key", fault);
+    const rows = await store.scanKeys({ bucket: "b", prefix: "KEY-", isReverse: true, limit: 10, maxBytes: 999 });
+    expect(rows.map(({ key }) => key)).toEqual(KEYS.toReversed());
+    await expectSound("rows");
+  });
+
   it("fails no commit", async () => {
     await openWith("rows_by_slot", flipped);
     await store.commit(commitOf({ rows: [{ ...rowOf("b", "KEY-0", "", { slot: 100 }), body: null }] }));

@@ -430,6 +430,7 @@ describe("reads beside memtables", () => {
         const range = { bucket: "b", prefix: keyOf().slice(0, 2 * rng.below(2)), limit: 1 + rng.below(80) };
         const bounded = { ...range, maxBytes: 1 + rng.below(2_000), ...(rng.below(2) === 0 && { after: keyOf() }) };
         await same((store) => store.scanKeys(bounded));
+        await same((store) => store.scanKeys({ ...bounded, isReverse: true }));
         const from = rng.below(60) * 2 ** 26;
         await same((store) => rowsInSlots(store, from, from + 2 ** 26));
         const keys = Array.from({ length: 20 }, () => rowOf("b", keyOf(), ""));

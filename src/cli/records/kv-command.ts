@@ -153,14 +153,24 @@ export function putValue(value: string | undefined, { file, type }: PutOptions):
 
 type ListPage = ResponseOf<"GET /v1/kv/{bucket}">;
 
+interface ListOptions {
+  readonly prefix: string;
+  readonly limit: string;
+  readonly values?: boolean;
+  readonly reverse?: boolean;
+  readonly after?: string;
+}
+
 function listCommand(): Command {
   const command = new Command("ls")
     .description("list the keys of a bucket, in order")
     .argument("<bucket>")
     .option("--prefix <text>", "only keys that begin with this text", "")
+    .option("--reverse", "in descending order")
+    .option("--after <key>", "begin after this key, in the order of the listing")
     .option("--limit <n>", "the largest number of lines to print", "100")
     .option("--values", "with their values")
-    .action(async (bucket: string, options: { prefix: string; limit: string; values?: boolean }, self: Command) => {
+    .action(async (bucket: string, options: ListOptions, self: Command) => {
       const { out, client } = contextOf(self);
       const limit = positive(options.limit, "--limit", 10_000_000);
       const items: ListPage["items"][number][] = [];
@@ -171,6 +181,8 @@ function listCommand(): Command {
           limit: String(Math.min(1000, limit - items.length)),
         });
         if (options.values) query.set("values", "true");
+        if (options.reverse) query.set("reverse", "true");
+        if (options.after !== undefined) query.set("after", options.after);
         if (cursor !== undefined) query.set("cursor", cursor);
         const page: ListPage = await client.get(`/v1/kv/${encodeURIComponent(bucket)}?${query}`);
         items.push(...page.items);
@@ -194,6 +206,7 @@ function listCommand(): Command {
   return withExamples(
     command,
     ["French places", "kv ls cities --prefix FR/"],
+    ["the last 20 keys", "kv ls cities --reverse --limit 20"],
     ["keys and values for a script", "kv ls demo --values --json"],
   );
 }

@@ -1,11 +1,12 @@
 import { z } from "zod";
 import { EVERYWHERE, type Shard } from "../../cluster/placement/shard-map.ts";
-import { MAX_CHARACTER } from "../../kernel/max-character.ts";
+import { hasFeature } from "../../kernel/features.ts";
 import { ProblemError } from "../../kernel/problem-error.ts";
 import type { ReplicaApi } from "../../replica/api.ts";
 import type { Page, PartitionSeen } from "../../replica/types/records.ts";
 import { parseBody } from "../../runtime/transport/frames.ts";
 import { scanning, sizeOfRead } from "../../security/auth/covered-keys.ts";
+import { scanOrder } from "../../storage/key-order.ts";
 import type { KeyRange, RowKey } from "../../storage/store.ts";
 import { mustBeReadable } from "../consistency/readiness.ts";
 import { meetSession, sessionOf, sessionPart } from "../consistency/session.ts";
@@ -13,7 +14,7 @@ import { type Freshness, joinLate, meetBound, stalenessText } from "../consisten
 import type { Context } from "../context.ts";
 import { loadPage, viewPage } from "../documents/page-loader.ts";
 import { noteMissing, type Refusal, seenFrom, seenText, shardsMissing, shardsOfPrefix } from "../router/fan-out.ts";
-import { bytesOf, type Entry, pagesOver, type Scan, type ScanPage } from "../router/merged-scan.ts";
+import { bytesOf, type Entry, pagesOver, pastFolder, type Scan, type ScanPage } from "../router/merged-scan.ts";
 import type { Router } from "../router/router.ts";
 import type { ShardOp } from "../router/shard-op.ts";
 import { asIs, jsonCodec } from "../router/wire.ts";
@@ -42,6 +43,10 @@ export interface ScanRequest extends KeyPrefix {
   readonly withValues: boolean;
   /** True if a page may omit the keys of unavailable shards. */
   readonly isPartial: boolean;
+  /** True for descending order. */
+  readonly isReverse?: boolean;
+  /** The key or folder after which the first page begins, in the direction of the scan. Empty means none. */
+  readonly after?: string | undefined;
   /** The cursor returned with the previous page. */
   readonly cursor?: string | undefined;
 }
@@ -62,10 +67,10 @@ export interface KeyPage extends Freshness {
 
 export async function scan(router: Router, context: Context, request: ScanRequest): Promise<KeyPage> {
   const { everywhere } = router;
-  const { bucket, prefix, delimiter, cursor } = request;
+  const { bucket, prefix, delimiter, cursor, isReverse } = request;
   context.caller.mustAnyRecord("read", bucket);
-  const scope = `list\0${bucket}\0${prefix}${delimiter && `\0${delimiter}`}`;
-  const after = cursor === undefined ? undefined : everywhere.tokens.cursors.open(scope, cursor)[0];
+  const scope = `${isReverse ? "reverse" : "list"}\0${bucket}\0${prefix}${delimiter && `\0${delimiter}`}`;
+  const after = cursor === undefined ? startOf(request) : everywhere.tokens.cursors.open(scope, cursor)[0];
   const { entries, next, parts, missing } = await readUnmoved(router, () => gather(router, context, request, after));
   const priorSession = sessionOf(everywhere, context);
   const seen = parts.flatMap((part) => part.seen);
@@ -79,6 +84,12 @@ export async function scan(router: Router, context: Context, request: ScanReques
     session: await router.sessions.after(priorSession, seen),
     dependsOnSession: priorSession.length > 0,
   };
+}
+
+function startOf({ after, prefix, delimiter, isReverse }: ScanRequest): string | undefined {
+  if (!after) return undefined;
+  const isFolder = delimiter !== "" && after.startsWith(prefix) && folderOf(after, prefix, delimiter) === after;
+  return isFolder ? pastFolder(after, isReverse) : after;
 }
 
 /** Folders that `namesUnder` reads at a time. */
@@ -108,10 +119,12 @@ export async function* namesUnder(
 async function gather(
   router: Router,
   context: Context,
-  { bucket, prefix, delimiter, withValues, limit, isPartial }: ScanRequest,
+  { bucket, prefix, delimiter, withValues, limit, isPartial, isReverse }: ScanRequest,
   from: string | undefined,
 ): Promise<ScanPage & { readonly parts: readonly Omit<ShardPage, "entries">[]; readonly missing: string[] }> {
   const shards = shardsOfPrefix(router, bucket, prefix);
+  if (isReverse && !isEverywhere(shards)) mustHaveReverseHolders(router);
+  const range = { bucket, prefix, delimiter, withValues, ...(isReverse && { isReverse }) };
   const missing = new Map<string, Refusal>();
   const parts: Omit<ShardPage, "entries">[] = [];
   const { pageReads } = router.everywhere;
@@ -119,7 +132,7 @@ async function gather(
   const scanOf =
     (shard: Shard): Scan =>
     async (after, size) => {
-      const pending = router.one(shard, KEY_PAGE, context, { bucket, prefix, delimiter, withValues, after, ...size });
+      const pending = router.one(shard, KEY_PAGE, context, { ...range, after, ...size });
       const part = await (isEverywhere(shards) ? pending : pending.catch(noteMissing(missing, shard)));
       if (!part) return { entries: [], next: null };
       const { entries, ...rest } = part;
@@ -128,11 +141,21 @@ async function gather(
       return part;
     };
   const size = { limit, maxBytes: pageReads.pageBytes(PAGE_BYTES) };
-  const merging = pagesOver(shards.map(scanOf), from).page(size, gathered?.bytesMax);
+  const merging = pagesOver(shards.map(scanOf), from, isReverse).page(size, gathered?.bytesMax);
   const { entries, next } = await (gathered ? merging.finally(gathered.release) : merging);
   if (missing.size > 0 && !isPartial)
     throw shardsMissing(missing, ", or add ?partial to get the keys of the other shards");
   return { entries, next, parts, missing: [...missing.keys()].sort() };
+}
+
+/** A holder of 0.2.0 would ignore `isReverse`, and send the wrong keys. */
+function mustHaveReverseHolders({ everywhere }: Router): void {
+  if (hasFeature(everywhere.plane.state, "reverseListings")) return;
+  throw new ProblemError(
+    "level-not-final",
+    "a reverse listing of a bucket in a home needs a higher feature level: upgrade all nodes, and run `starling upgrade finalize`",
+    { status: 409 },
+  );
 }
 
 function oldestOf(ages: readonly string[]): string {
@@ -156,7 +179,11 @@ export const stretchSchema = z.object({
   next: z.string().nullable(),
 });
 
-const pageRequestSchema = rangeSchema.extend({ delimiter: z.string(), withValues: z.boolean() });
+const pageRequestSchema = rangeSchema.extend({
+  delimiter: z.string(),
+  withValues: z.boolean(),
+  isReverse: z.boolean().optional(),
+});
 const pageSchema = stretchSchema.extend({
   seen: z.string(),
   staleness: z.string(),
@@ -190,8 +217,11 @@ export const KEY_PAGE: ShardOp<z.infer<typeof pageRequestSchema>, ShardPage> = {
     });
     mustLiveHere(local, bucket);
     const { rows, next } = withValues ? await loadPage(local, scanned) : viewPage(local, scanned);
+    // Large documents may have ended the page before its last folders.
+    const compare = scanOrder(range.isReverse);
+    const folders = (scanned.folders ?? []).filter((name) => next === null || compare(name, next.key) <= 0);
     const entries = [
-      ...(scanned.folders ?? []).map((name): Entry => [name, null]),
+      ...folders.map((name): Entry => [name, null]),
       ...rows.map(({ row, recordView: view }): Entry => [row.key, toJson(itemView(row, view, withValues))]),
     ];
     const seen = rows.map(({ row }) => ({ partition: row.partition, vector: row.sessionVector }));
@@ -222,6 +252,12 @@ interface FolderPage extends Page {
   readonly folders: readonly string[];
 }
 
+/** Null if the key lies directly below the prefix. */
+function folderOf(key: string, prefix: string, delimiter: string): string | null {
+  const at = key.indexOf(delimiter, prefix.length);
+  return at < 0 ? null : key.slice(0, at + delimiter.length);
+}
+
 /** Lists what lies directly below a prefix: records, and folders. A folder is the common beginning of longer keys, up to the
  *  delimiter. Only the first record of each folder is read. */
 async function scanFolder(
@@ -250,11 +286,12 @@ async function scanFolder(
       step *= 2;
       continue;
     }
-    const folder = key.slice(0, key.indexOf(delimiter, range.prefix.length) + delimiter.length);
-    // A folder is found again if one of its keys contains MAX_CHARACTER. It was already listed, perhaps on the previous page.
-    const isNew = !after?.startsWith(folder + MAX_CHARACTER);
+    const folder = folderOf(key, range.prefix, delimiter) ?? key;
+    const past = pastFolder(folder, range.isReverse);
+    // A forward scan finds a folder again if one of its keys contains MAX_CHARACTER. It was already listed, perhaps on the previous page.
+    const isNew = range.isReverse || !after?.startsWith(past);
     if (isNew) folders.push(folder);
-    after = isNew ? folder + MAX_CHARACTER : key;
+    after = isNew ? past : key;
     step = 1;
   }
   return { rows, folders, next: { bucket: range.bucket, key: after ?? "" } };

@@ -1,5 +1,5 @@
 import { MAX_CHARACTER } from "../../kernel/max-character.ts";
-import { compareUtf8 } from "../../storage/key-order.ts";
+import { scanOrder } from "../../storage/key-order.ts";
 
 // Pure: merges the sorted scans of many shards into one sorted scan.
 
@@ -37,8 +37,13 @@ export class MergedScan {
   bytes = 0;
   /** The position of the last entry returned in a page. */
   #after: string | undefined;
+  readonly #isReverse: boolean;
+  readonly #compare: (a: string, b: string) => number;
 
-  constructor(scans: readonly Scan[], after: string | undefined) {
+  /** @param isReverse true if all scans are in descending order */
+  constructor(scans: readonly Scan[], after: string | undefined, isReverse = false) {
+    this.#isReverse = isReverse;
+    this.#compare = scanOrder(isReverse);
     this.#sources = scans.map((scan) => ({ scan, next: after }));
     this.#after = after;
   }
@@ -48,7 +53,9 @@ export class MergedScan {
   async page(size: Size, keptBytes: number = Number.POSITIVE_INFINITY): Promise<ScanPage> {
     for (let round = 0; round < ROUNDS_MAX; round++) {
       const end = this.#endOf(size);
-      const behind = this.#sources.filter(({ next }) => next !== null && (end === undefined || !covers(next, end)));
+      const behind = this.#sources.filter(
+        ({ next }) => next !== null && (end === undefined || !this.#covers(next, end)),
+      );
       if (behind.length === 0) break;
       const limit = Math.max(1, size.limit - this.#certain().length);
       // Keys may be spread unevenly, and one folder is found in many shards. So each round asks for twice as much.
@@ -80,14 +87,14 @@ export class MergedScan {
     const last = this.#entries.findIndex(([name]) => name === end);
     const [name, text] = this.#entries[last] ?? [];
     if (name === undefined || last + 1 === this.#entries.length) return;
-    const place = text === null ? name + MAX_CHARACTER : name;
+    const place = text === null ? pastFolder(name, this.#isReverse) : name;
     this.#entries.length = last + 1;
     this.bytes = bytesOf(this.#entries);
-    for (const source of this.#sources) if (covers(source.next, place)) source.next = place;
+    for (const source of this.#sources) if (this.#covers(source.next, place)) source.next = place;
   }
 
   #sort(): void {
-    const sorted = this.#entries.sort(([a], [b]) => compareUtf8(a, b));
+    const sorted = this.#entries.sort(([a], [b]) => this.#compare(a, b));
     this.#entries = sorted.filter(([name], i) => name !== sorted[i - 1]?.[0]);
   }
 
@@ -105,7 +112,7 @@ export class MergedScan {
     let least: string | null = null;
     for (const { next } of this.#sources) {
       if (next === undefined) return undefined;
-      if (next !== null && (least === null || compareUtf8(next, least) < 0)) least = next;
+      if (next !== null && (least === null || this.#compare(next, least) < 0)) least = next;
     }
     return least;
   }
@@ -113,28 +120,41 @@ export class MergedScan {
   /** The entries before which no scan can find another one. */
   #certain(): Entry[] {
     const reached = this.#reached();
-    return this.#entries.filter(([name]) => covers(reached, name));
+    // A reverse scan is inside a folder before it reaches the folder's name. If the page ended there without the folder, the next page
+    // could find no more keys in it.
+    return this.#entries.filter(
+      ([name, text]) => this.#covers(reached, name) || (text === null && reached?.startsWith(name)),
+    );
+  }
+
+  /** True if a scan that has reached `place` has passed this name. */
+  #covers(place: Source["next"], name: string): boolean {
+    return place === null || (place !== undefined && this.#compare(name, place) <= 0);
   }
 
   #take(size: Size): ScanPage {
     const [end, reached, certain] = [this.#endOf(size), this.#reached(), this.#certain()];
-    const entries = end === undefined ? certain : certain.filter(([name]) => covers(end, name));
+    const entries = end === undefined ? certain : certain.filter(([name]) => this.#covers(end, name));
     this.#entries = this.#entries.slice(entries.length);
     this.bytes = bytesOf(this.#entries);
     if (reached === null && this.#entries.length === 0) return { entries, next: null };
     const [name, text] = entries.at(-1) ?? [];
-    if (name !== undefined) this.#after = text === null ? name + MAX_CHARACTER : name;
+    if (name !== undefined) this.#after = text === null ? pastFolder(name, this.#isReverse) : name;
     // The scans may have passed keys that have no visible value.
     const isAllTaken = entries.length === certain.length;
-    if (isAllTaken && typeof reached === "string" && !covers(this.#after, reached)) this.#after = reached;
+    if (isAllTaken && typeof reached === "string" && !this.#covers(this.#after, reached)) this.#after = reached;
     return { entries, next: this.#after ?? "" };
   }
 }
 
 /** The pages of these scans together. A single scan has nothing to merge, so its pages stay as they are. */
-export function pagesOver(scans: readonly Scan[], from: string | undefined): Pick<MergedScan, "page" | "bytes"> {
+export function pagesOver(
+  scans: readonly Scan[],
+  from: string | undefined,
+  isReverse = false,
+): Pick<MergedScan, "page" | "bytes"> {
   const [only] = scans;
-  if (!only || scans.length > 1) return new MergedScan(scans, from);
+  if (!only || scans.length > 1) return new MergedScan(scans, from, isReverse);
   let after = from;
   return {
     bytes: 0,
@@ -150,9 +170,9 @@ export function bytesOf(entries: readonly Entry[]): number {
   return entries.reduce((sum, [name, text]) => sum + (text ?? name).length, 0);
 }
 
-/** True if a scan that has reached `place` has passed this name. */
-function covers(place: Source["next"], name: string): boolean {
-  return place === null || (place !== undefined && compareUtf8(name, place) <= 0);
+/** The place after which a scan continues to skip this folder's keys. */
+export function pastFolder(folder: string, isReverse: boolean | undefined): string {
+  return isReverse ? folder : folder + MAX_CHARACTER;
 }
 
 /** The mean share of one scan, and two standard deviations more: most pages then need one round. */

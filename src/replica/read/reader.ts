@@ -9,7 +9,7 @@ import {
   VersionVector,
 } from "../../../crdt/index.ts";
 import { equalBytes } from "../../kernel/bytes.ts";
-import { isMarkKey, PAST_MARKS } from "../../kernel/device-mark-keys.ts";
+import { isMarkKey, MARK_KEYS, PAST_MARKS } from "../../kernel/device-mark-keys.ts";
 import { nodeOfActor } from "../../kernel/ids.ts";
 import { sizesOf } from "../../kernel/memory-sizes.ts";
 import { sleep } from "../../runtime/async/sleep.ts";
@@ -316,6 +316,6 @@ function scanWithoutMarks(store: Pick<Store, "scanKeys">, range: KeyRange): Prom
   return store.scanKeys(range).then((reads) => {
     const first = reads.findIndex(({ key }) => isMarkKey(key));
     if (first !== 0) return first < 0 ? reads : reads.slice(0, first);
-    return store.scanKeys({ ...range, after: PAST_MARKS });
+    return store.scanKeys({ ...range, after: range.isReverse ? MARK_KEYS : PAST_MARKS });
   });
 }

@@ -4,7 +4,7 @@ import { isMarkKey } from "../../kernel/device-mark-keys.ts";
 import type { ActorId } from "../../kernel/ids.ts";
 import { bodyBytes, readWithin } from "../byte-limit.ts";
 import { checkCommit, type HighWater, nameOfKey } from "../check-commit.ts";
-import { compareRowKeys, compareSlots, compareUtf8 } from "../key-order.ts";
+import { compareRowKeys, compareSlots, compareUtf8, isAboveStart } from "../key-order.ts";
 import { Mutex } from "../mutex.ts";
 import type {
   Commit,
@@ -246,15 +246,16 @@ export class MemoryStore implements Store {
     return readWithin(keys, maxBytes, read, bodyBytes);
   }
 
-  async scanKeys({ bucket, prefix, after, limit, maxBytes }: KeyRange): Promise<RowRead[]> {
+  async scanKeys(range: KeyRange): Promise<RowRead[]> {
     this.#throwIfClosed();
-    const start = this.#byKey.firstIndex((entry) => {
+    const { bucket, prefix, isReverse } = range;
+    const isAbove = isAboveStart(range);
+    const split = this.#byKey.firstIndex((entry) => {
       const order = compareUtf8(entry.bucket, bucket);
-      if (order !== 0) return order > 0;
-      return compareUtf8(entry.key, prefix) >= 0 && (after === undefined || compareUtf8(entry.key, after) > 0);
+      return order === 0 ? isAbove(entry.key) : order > 0;
     });
     const isInRange = (entry: IndexedRow): boolean => entry.bucket === bucket && entry.key.startsWith(prefix);
-    return readFrom(this.#byKey.list(), start, isInRange, { limit, maxBytes });
+    return readFrom(this.#byKey.list(), isReverse ? split - 1 : split, isInRange, range);
   }
 
   async pageSlots({ from, to }: SlotRange, after: SlotPlace | null, maxBytes: number): Promise<SlotPage> {
@@ -442,11 +443,11 @@ function readFrom(
   entries: readonly IndexedRow[],
   start: number,
   isInRange: (entry: IndexedRow) => boolean,
-  { limit, maxBytes }: { readonly limit: number; readonly maxBytes: number },
+  { limit, maxBytes, isReverse }: Pick<KeyRange, "limit" | "maxBytes" | "isReverse">,
 ): RowRead[] {
   const rows: RowRead[] = [];
   let bytes = 0;
-  for (let at = start; at < entries.length && rows.length < limit; at++) {
+  for (let at = start; at >= 0 && at < entries.length && rows.length < limit; at += isReverse ? -1 : 1) {
     const entry = entries[at] as IndexedRow;
     if (!isInRange(entry)) break;
     bytes += sizeOf(entry.row);

@@ -78,6 +78,17 @@ describe("a scan over many shards", () => {
     expect(names).toEqual(keys);
   });
 
+  it("lists a folder in reverse if another shard ends the page inside that folder", async () => {
+    const withFolder: Scan = async (after) => ({ entries: after === undefined ? [["f/", null]] : [], next: null });
+    let left = 999;
+    const withExpiredKeys: Scan = async () => ({ entries: [], next: `f/${left--}` });
+    const page = await new MergedScan([withFolder, withExpiredKeys], undefined, true).page({
+      limit: 5,
+      maxBytes: ROOMY,
+    });
+    expect(page).toEqual({ entries: [["f/", null]], next: "f/" });
+  });
+
   it("ends a page early among keys that show nothing, and loses no key behind them", async () => {
     const { scans, sent } = shardsWith([...keys.map((key) => `${key}!`), "z"], 2, byHash);
     const first = await new MergedScan(scans, undefined).page({ limit: 5, maxBytes: ROOMY });

@@ -19,7 +19,7 @@ export async function listBuckets(api: Api, call: HttpRequest, query: Query): Pr
 }
 
 /** The parameters that a listing has, and the read of a key doesn't. */
-const LISTING_ONLY = ["prefix", "delimiter", "limit", "cursor", "values", "partial"];
+const LISTING_ONLY = ["prefix", "delimiter", "reverse", "after", "limit", "cursor", "values", "partial"];
 export const LIST_PARAMETERS: readonly string[] = [...LISTING_ONLY, "r", "timeoutMs", ...BOUND_PARAMETERS];
 
 /** Refuses a trailing slash without listing parameters: it usually means that a program put an empty name into the path. A listing
@@ -34,7 +34,7 @@ export function mustMeanListing({ path }: HttpRequest, { bucket, query }: Target
   );
 }
 
-/** `GET /v1/kv/{bucket}`: keys in the order of their UTF-8 bytes. */
+/** `GET /v1/kv/{bucket}`: keys in the order of their UTF-8 bytes, or in reverse. */
 export async function listKeys(api: Api, call: HttpRequest, bucket: string, query: Query): Promise<BufferedResponse> {
   checkParameters(query, LIST_PARAMETERS);
   const request = {
@@ -44,6 +44,8 @@ export async function listKeys(api: Api, call: HttpRequest, bucket: string, quer
     limit: integerOf(query, "limit", { min: 1, max: 1_000, otherwise: 100 }),
     withValues: flagOf(query, "values"),
     isPartial: flagOf(query, "partial"),
+    isReverse: flagOf(query, "reverse"),
+    after: query.get("after"),
     cursor: query.get("cursor"),
   };
   const page = await api.db.ranges.scan(contextOf(call, query), request);

@@ -1,6 +1,6 @@
 import { utf8Length } from "../../../kernel/bytes.ts";
 import { nameOfKey } from "../../check-commit.ts";
-import { compareSlots, compareUtf8 } from "../../key-order.ts";
+import { compareSlots, isAboveStart, scanOrder } from "../../key-order.ts";
 import type { KeyRange, RowKey, RowRead, SlotPage, SlotPlace, SlotRange } from "../../store.ts";
 import type { KeyHash } from "../key-hash.ts";
 import { PAGE_ROWS_MAX } from "../reads.ts";
@@ -58,20 +58,22 @@ export async function scanMerged(
 }
 
 /** The cursors that have a key in this range. */
-function cursorsIn(oldest: Memtable, { bucket, prefix, after }: KeyRange): KeyCursor[] {
-  const isPast = (key: string): boolean =>
-    compareUtf8(key, prefix) >= 0 && (after === undefined || compareUtf8(key, after) > 0);
-  const cursors = memtablesFrom(oldest).flatMap((memtable) => memtable.cursors(bucket, isPast));
-  return cursors.filter(({ keys, at }) => keys[at]?.startsWith(prefix));
+function cursorsIn(oldest: Memtable, range: KeyRange): KeyCursor[] {
+  const isAbove = isAboveStart(range);
+  const cursors = memtablesFrom(oldest).flatMap((memtable) => memtable.cursors(range.bucket, isAbove));
+  if (range.isReverse) for (const cursor of cursors) cursor.at -= 1;
+  return cursors.filter(({ keys, at }) => keys[at]?.startsWith(range.prefix));
 }
 
 /** @param file the file's rows of the range up to the key `upTo`; all of them if that is undefined */
 function mergeRows(
   oldest: Memtable,
-  { bucket, prefix, limit, maxBytes }: KeyRange,
+  { bucket, prefix, limit, maxBytes, isReverse }: KeyRange,
   file: { readonly stored: readonly RowRead[]; readonly upTo: string | undefined },
   cursors: readonly KeyCursor[],
 ): { rows: RowRead[]; isFull: boolean } {
+  const compare = scanOrder(isReverse);
+  const step = isReverse ? -1 : 1;
   const rows: RowRead[] = [];
   let bytes = 0;
   for (let next = 0; rows.length < limit;) {
@@ -80,14 +82,14 @@ function mergeRows(
     let isNewer = false;
     for (const { keys, at } of cursors) {
       const other = keys[at];
-      if (other === undefined || (key !== undefined && compareUtf8(other, key) > 0)) continue;
+      if (other === undefined || (key !== undefined && compare(other, key) > 0)) continue;
       key = other;
       isNewer = true;
     }
     if (key === undefined || !key.startsWith(prefix) || (!stored && file.upTo !== undefined))
       return { rows, isFull: false };
     if (stored?.key === key) next += 1;
-    for (const cursor of cursors) if (cursor.keys[cursor.at] === key) cursor.at += 1;
+    for (const cursor of cursors) if (cursor.keys[cursor.at] === key) cursor.at += step;
     const row = isNewer ? overlaid(oldest, { bucket, key }, undefined) : stored;
     if (!row) continue;
     bytes += bytesOf(row);
