@@ -5,12 +5,20 @@ import { refused, toJson } from "./json.ts";
 import { type Digits, opsWithDigits } from "./large-integers.ts";
 import { FILE_HOST, withUploads } from "./online-files.ts";
 import type { Op } from "./op.ts";
-import { checkListOptions, checkNoMore, checkNoTerms, checkObject, checkPlainOptions, checkPrefix } from "./options.ts";
+import {
+  checkListOptions,
+  checkNoMore,
+  checkNoTerms,
+  checkObject,
+  checkPlainOptions,
+  checkPrefix,
+  checkTypos,
+} from "./options.ts";
 import { Record } from "./record.ts";
 import { checkFunction, record } from "./recorder.ts";
 import type { Place } from "./routes.ts";
 import type { ReadOptions, Transport } from "./transport.ts";
-import type { ChangesOptions, RecordOptions, WriteOptions } from "./types.ts";
+import type { ChangesOptions, EntriesOptions, RecordOptions, WriteOptions } from "./types.ts";
 import { watch } from "./watch.ts";
 import { checkTtl, conditionOf, digitsOf, WITHOUT_VALUE, write } from "./write.ts";
 
@@ -103,7 +111,7 @@ export function bucketOf(transport: Transport, name: BucketName): unknown {
       );
     },
     getAll: (keys: readonly string[], options?: ReadOptions) => getAll(transport, name, keys, options),
-    entries: (prefix?: string, options?: ReadOptions) => entriesOf(transport, name, prefix, options),
+    entries: (prefix?: string, options?: EntriesOptions) => entriesOf(transport, name, prefix, options),
     changes,
     watch: (prefix: string, onChange: () => void, options: object = {}) => {
       checkPlainOptions(options, "");
@@ -112,6 +120,9 @@ export function bucketOf(transport: Transport, name: BucketName): unknown {
     },
   };
 }
+
+/** The most records that a node sends in one page. */
+const PAGE_RECORDS = 1_000;
 
 interface Page {
   readonly items: readonly { readonly key: string; readonly value: unknown }[];
@@ -122,16 +133,23 @@ async function* entriesOf(
   transport: Transport,
   { bucket, codec }: BucketName,
   prefix = "",
-  options?: ReadOptions,
+  given: EntriesOptions = {},
 ): AsyncGenerator<[string, unknown], void> {
   checkPrefix(prefix);
+  const { reverse = false, after = "", limit = Number.POSITIVE_INFINITY, ...options } = checkObject(given);
   checkListOptions(options);
-  const path = `/v1/kv/${encodeURIComponent(bucket)}?values&limit=1000&prefix=${encodeURIComponent(prefix)}`;
-  for (let next = ""; ;) {
-    const page = await transport.read({ method: "GET", path: path + next }, options);
+  checkTypos(given, "reverse after limit");
+  if (typeof reverse !== "boolean") throw refused("reverse is true or false", "bad-option");
+  if (typeof after !== "string") throw refused("after is a key", "bad-option");
+  if (!(limit >= 0 && Math.floor(limit) === limit)) throw refused("limit is a whole number from 0 on", "bad-option");
+  const range = `prefix=${encodeURIComponent(prefix)}${reverse ? "&reverse" : ""}`;
+  for (let left = limit, next = after && `&after=${encodeURIComponent(after)}`; left > 0;) {
+    const path = `/v1/kv/${encodeURIComponent(bucket)}?values&limit=${Math.min(left, PAGE_RECORDS)}&${range}${next}`;
+    const page = await transport.read({ method: "GET", path }, options);
     const { items, cursor } = (await page.json()) as Page;
     for (const { key, value } of items) yield [key, decoded(codec, key, value)];
     if (!cursor) return;
+    left -= items.length;
     next = `&cursor=${cursor}`;
   }
 }

@@ -16,6 +16,11 @@ export function checkNames(options: object | undefined, names: string): void {
  *  because programs written for 0.2.0 may pass objects with unrelated properties. */
 export function checkSpelling(options: object | undefined, names: string): void {
   checkEach(options, (name) => /^(?:consistency|level|\w+Concern)$/.test(name));
+  checkTypos(options, names);
+}
+
+/** Throws if an option's name is a misspelling of one of `names`. */
+export function checkTypos(options: object | undefined, names: string): void {
   checkEach(options, (name) =>
     names.split(" ").some((expected) => !(expected in Object(options)) && isTypo(name, expected)),
   );
@@ -31,7 +36,7 @@ export function checkConnectOptions(options: object): void {
   checkPlainOptions(options, "nodes timeoutMs evenIfOlder session token headers fetch");
 }
 
-/** Like `checkSpelling`, but also rejects a level: a read gets its level only from its bucket. */
+/** Like `checkSpelling`, but also rejects a level. A read that takes `level` checks only its other options. */
 export function checkReadOptions(options: object): void {
   checkEach(options, (name) => /^(?:r|w|durable)$/.test(name));
   checkSpelling(options, "evenIfOlder maxStaleness");

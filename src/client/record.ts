@@ -10,7 +10,7 @@ import { pathOf } from "./record-path.ts";
 import { type Files, recorded, takenBy } from "./recorder.ts";
 import type { Place } from "./routes.ts";
 import type { FirstToken, ReadOptions, Transport } from "./transport.ts";
-import type { AttachedFile, DownloadOptions, EditOptions, Snapshot, WriteOptions } from "./types.ts";
+import type { AttachedFile, DownloadOptions, EditOptions, FieldConflict, Snapshot, WriteOptions } from "./types.ts";
 import { conditionOf, digitsOf, digitsOfRead, placeOfRead, WITHOUT_VALUE, type Write, write } from "./write.ts";
 
 // A handle for one record. A read keeps its causal context, so that a write based on it replaces only the siblings that it saw.
@@ -36,7 +36,8 @@ function bodyOf(value: unknown, digits?: Digits): { readonly body: string | Arra
 // The response to a read with `view=record`.
 interface RecordView {
   readonly shown: unknown;
-  readonly siblings: readonly { readonly value: unknown }[];
+  /** The values of each place that is in conflict, or else the record's only value. The values of a field have a path. */
+  readonly siblings: readonly { readonly path?: readonly string[]; readonly value: unknown }[];
   readonly conflict: string;
   readonly context: string;
 }
@@ -46,6 +47,21 @@ interface BasedOn {
   readonly context?: string | undefined;
   readonly first?: FirstToken | undefined;
   readonly digits?: Digits;
+}
+
+/** The concurrent values of the record as a whole. A map whose fields are in conflict is still one value. */
+function siblingsIn({ shown, siblings = [] }: Partial<RecordView>): unknown[] {
+  const ofRecord = siblings.filter(({ path }) => !path).map(({ value }) => value);
+  return ofRecord.length === 0 && siblings.length > 0 ? [shown] : ofRecord;
+}
+
+function fieldConflictsIn({ siblings = [] }: Partial<RecordView>): FieldConflict[] {
+  const byField = new Map<string, FieldConflict>();
+  for (const { path, value } of siblings) {
+    const id = JSON.stringify(path);
+    if (path) byField.set(id, { path, values: [...(byField.get(id)?.values ?? []), value] });
+  }
+  return [...byField.values()];
 }
 
 type Change = (value: never) => unknown;
@@ -126,8 +142,12 @@ export class Record {
         : more;
     const snapshot: Snapshot<unknown> = {
       value: this.#decoded(view.shown),
-      siblings: (view.siblings ?? []).map(({ value }) => this.#decoded(value)),
+      siblings: siblingsIn(view).map((value) => this.#decoded(value)),
       conflict: view.conflict ?? null,
+      conflicts: fieldConflictsIn(view).map(({ path, values }) => ({
+        path: this.#codec?.decodePath(this.#place.key, path) ?? path,
+        values,
+      })),
       // A compressing proxy makes the ETag weak, and a weak ETag never matches.
       tag: exists ? (response.headers.get("etag")?.replace(/^W\//, "") ?? null) : null,
       set: (value, more) => this.set(value, guarded(more), { context, first, digits }),

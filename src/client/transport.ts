@@ -1,7 +1,7 @@
 import { type Attempts, attemptsOf, noteAttempt, withRetryAge } from "./attempts.ts";
 import { isSlug, NotYetDurableError, OutcomeUnknownError, StarlingError, StrangerError } from "./errors.ts";
 import { type Call, repeat, WritesInDoubt } from "./in-doubt.ts";
-import { checkReadOptions } from "./options.ts";
+import { checkObject, checkReadOptions, checkTypos } from "./options.ts";
 import { fetchStream } from "./page-streams.ts";
 import { type Place, Routes } from "./routes.ts";
 import { SessionNeeds } from "./session-needs.ts";
@@ -70,7 +70,23 @@ interface KeyedWrite extends Placed {
   readonly shown?: readonly string[];
 }
 
+/** Whose data a read includes: that of the node that gets the request, or that of several nodes (docs/concepts/consistency.md,
+ *  Consistency levels). */
+export type ReadLevel =
+  | "node"
+  | "session"
+  | "quorum"
+  | "all"
+  | "local-quorum"
+  | "each-region"
+  | number
+  | `region:${number}`
+  | `regions:${string}`;
+
 export interface ReadOptions {
+  /** Replaces the bucket's default level. With `quorum`, the read includes every write that was confirmed with `durable: "quorum"`, or it
+   *  rejects with `level-not-met`. At every level, the read also includes what the session has written and read. */
+  readonly level?: ReadLevel | undefined;
   /** The same as in `connect`, for this read only. */
   readonly evenIfOlder?: boolean | undefined;
   /** The response includes every write that any node confirmed longer ago than this: `2s`, `500ms`. If no node can prove that, the read
@@ -143,6 +159,11 @@ export class Transport {
     return this.#session.join(", ") || undefined;
   }
 
+  /** How long the client waits for a node's response, unless the request says otherwise. */
+  get timeoutMs(): number {
+    return this.options.timeoutMs ?? TIMEOUT_MS;
+  }
+
   /** Returns a transport with a separate session, and the same nodes. */
   fork(session: string | undefined): Transport {
     return new Transport({ ...this.options, session }, this.#avoidUntilMs, this.routes);
@@ -152,20 +173,24 @@ export class Transport {
    *  @param given its path must end so that a query parameter can follow
    *  @param isWhole false if the caller reads the response as a stream */
   async read(given: Placed, options: ReadOptions = {}, isWhole = true): Promise<Response> {
-    checkReadOptions(options);
+    const { level: named, ...others } = checkObject(options);
+    checkReadOptions(others);
+    checkTypos(options, "level");
+    // Each read keeps the session, and a node refuses `r=session` without one.
+    const level = named === "session" ? "node" : named;
     const { evenIfOlder = this.options.evenIfOlder, maxStaleness } = options;
     const bound = maxStaleness === undefined ? "" : `&maxStaleness=${encodeURIComponent(maxStaleness)}`;
-    const request = { ...given, path: given.path + bound };
+    const r = level === undefined ? null : encodeURIComponent(level);
+    const request = { ...given, path: `${given.path}${bound}${r === null ? "" : `&r=${r}`}` };
     if (this.#session.length === 0) return this.#send(request, { isWhole });
-    const path = `${request.path}&r=session${evenIfOlder ? `&timeoutMs=${OLDER_AFTER_MS}` : ""}`;
+    const levels = r === null || r === "node" ? "session" : `session,${r}`;
+    const path = `${given.path}${bound}&r=${levels}${evenIfOlder ? `&timeoutMs=${OLDER_AFTER_MS}` : ""}`;
+    // Without this preference, the session would replace a stronger level that the bucket has.
+    const headers = { ...given.headers, ...(r === null && { prefer: "default-level" }) };
     try {
-      // Without this preference, the session would replace a stronger level that the bucket has.
-      return await this.#send(
-        { ...request, path, headers: { ...request.headers, prefer: "default-level" } },
-        { isWhole },
-      );
+      return await this.#send({ ...given, path, headers }, { isWhole });
     } catch (error) {
-      // The short wait may have been too short for the bound or the bucket's level, too.
+      // The short wait may have been too short for the bound or the level, too.
       if (!evenIfOlder || !/^(?:session|staleness|level)-not-met$/.test((error as StarlingError).slug)) throw error;
       return this.#send(request, { isWhole });
     }
@@ -220,7 +245,7 @@ export class Transport {
     });
   }
 
-  /** Sends a request of an upload. It changes no record, so it is repeated as freely as a query, and its outcome is never in doubt. */
+  /** Sends a request of an upload or a lock. It is repeated as freely as a query, and its outcome is never in doubt. */
   stage(request: Placed): Promise<Response> {
     return this.#send({ ...request, isQuery: true }, { isWhole: true });
   }
@@ -330,14 +355,14 @@ export class Transport {
 
   /** A single attempt at one node, outside the session. */
   #probe(node: string, path: string, token: string | undefined): Promise<Response> {
-    const signal = timeoutSignal(this.options.timeoutMs ?? TIMEOUT_MS);
+    const signal = timeoutSignal(this.timeoutMs);
     return this.#fetch(node, { method: "GET", path, token }, [], signal);
   }
 
   // Sends the request to one node. Returns an error if another node may succeed, and throws an error that every node would give.
   async #try(node: string, request: Signed, isWhole: boolean, waitedMs = 0): Promise<Response | StarlingError> {
     if (isTooOld(request)) throw new OutcomeUnknownError(TOO_OLD);
-    const { signal, timeoutMs = this.options.timeoutMs ?? TIMEOUT_MS } = request;
+    const { signal, timeoutMs = this.timeoutMs } = request;
     const sent = [...this.#session, ...(request.shown ?? [])].slice(0, TOKENS_MAX);
     const timeout = new AbortController();
     const timer = setTimeout(
@@ -431,16 +456,24 @@ function isRead({ method, path, isQuery }: Placed): boolean {
 // and rate before it looks up the idempotency key. It also checks limits, shards, sessions and contexts first, which a move or a restore
 // may have changed since.
 function refusedBy(node: string, error: StarlingError, maybeAt: Set<string>): StarlingError {
+  // A majority has decided against this creation, whichever node had an earlier attempt.
+  if (error.slug === "key-taken") return error;
   if ([409, 412, 422, 507].includes(error.status)) maybeAt.delete(node);
   else if (error.status < 400 || error.status >= 500) return error;
   return maybeAt.size > 0 ? new OutcomeUnknownError(error) : error;
 }
 
 export async function pause(ms: number, signal: AbortSignal | undefined): Promise<void> {
+  throwIfAborted(signal);
   // Up to 10 % of jitter, so that clients that were refused together don't all retry at once.
   await new Promise<void>((resolve) => {
-    setTimeout(resolve, ms * (1 + Math.random() / 10));
-    signal?.addEventListener("abort", () => resolve(), { once: true });
+    const end = (): void => {
+      clearTimeout(timer);
+      signal?.removeEventListener("abort", end);
+      resolve();
+    };
+    const timer = setTimeout(end, ms * (1 + Math.random() / 10));
+    signal?.addEventListener("abort", end);
   });
   throwIfAborted(signal);
 }

@@ -28,6 +28,18 @@ test("a batch whose reads miss their level is not reported as stored, and goes t
   expect(asked.map(({ node }) => node).slice(0, 2)).toEqual(["eu", "us"]);
 });
 
+test("a lost creation of a unique key is final, even after an attempt at another node", async () => {
+  for (const [type, slug] of [
+    ["key-taken", "key-taken"],
+    ["out-of-bounds", "outcome-unknown"],
+  ] as const) {
+    const { shop } = recording(({ node }) =>
+      node === "eu" ? Promise.reject(new TypeError("reset")) : problem(type, 409),
+    );
+    await expect(shop.at("notice").set("a", { onlyIf: "absent" })).rejects.toMatchObject({ slug });
+  }
+});
+
 describe("an answer that is no node's", () => {
   test("makes the client ask the next node", async () => {
     const { asked, shop } = recording(({ node }, n) => (node === "eu" ? ofProxy(404) : value(n)));

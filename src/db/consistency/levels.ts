@@ -17,6 +17,7 @@ export interface WriteLevel {
 
 /** How long to wait for other nodes, which may be distant and busy. A shorter timeout would report failures in a healthy cluster. */
 export const LEVEL_MS = 3_000;
+const WITH_SESSION = "session,";
 const AUTO: WriteLevel = { level: "auto", name: "auto", timeoutMs: LEVEL_MS };
 
 /** The level from the context, else from the bucket's policy, else from this node's settings. Throws before anything is written:
@@ -43,7 +44,12 @@ export function usualLevel(local: LocalShard, parameter: "r" | "w", bucket: stri
 
 /** True for a level of reads or writes that needs other nodes. */
 export function isCounting(name: string): boolean {
-  return levelOf(levelName(name)) !== null;
+  return levelOf(levelName(besideSession(name) ?? name)) !== null;
+}
+
+/** The other level of `r=session,LEVEL`, which waits for both. Undefined for any other name. */
+export function besideSession(name: string | undefined): string | undefined {
+  return name?.startsWith(WITH_SESSION) ? name.slice(WITH_SESSION.length) : undefined;
 }
 
 function defaultNote(requested: string | undefined, bucket: string): string {
@@ -57,13 +63,13 @@ export interface ReadLevel {
   readonly name: string;
 }
 
-/** The level that the context names, else the default of the bucket. Throws the same errors as `writeLevel`. */
+/** The level that the context names, else the default of the bucket. For `session,LEVEL`, it is LEVEL. Throws the same errors as `writeLevel`. */
 export function readLevel(
   local: LocalShard,
   context: Pick<Context, "readLevel" | "writeLevel" | "timeoutMs">,
   bucket: string,
 ): ReadLevel {
-  const requested = context.readLevel;
+  const requested = besideSession(context.readLevel) ?? context.readLevel;
   const name = requested ?? usualLevel(local, "r", bucket);
   const canonical = levelName(name);
   if (canonical === "node" || canonical === "session") return { level: canonical, name };

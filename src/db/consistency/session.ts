@@ -18,7 +18,7 @@ import { MAX_TOKEN_ENTRIES } from "../tokens/sessions.ts";
 import type { Tokens } from "../tokens/tokens.ts";
 import { isSummaryOfAnyShard, renumbered, SHARD_PARTITIONS } from "../tokens/vector-codec.ts";
 import { toJson } from "../values/json.ts";
-import { isCounting, readLevel, usualLevel } from "./levels.ts";
+import { besideSession, isCounting, readLevel, usualLevel } from "./levels.ts";
 
 // Session guarantees (read your writes, monotonic reads). A token names what a client has seen, and a read waits until this replica has it.
 
@@ -51,7 +51,7 @@ interface ReadTarget {
 }
 
 /** Like `sessionOf`, but for reads: first waits for the read's consistency level. With `r=session` this node must have all that the
- *  session has seen; with a level of several owners it must have what they have. Only changes in `partition` count, if one is given.
+ *  session has seen; with a level of several owners it must have what they have. `r=session,LEVEL` needs both. Only changes in `partition` count, if one is given.
  *  Throws 504 `session-not-met` with the missing data, or `level-not-met` with the missing nodes. */
 export async function meetSession(
   local: LocalShard,
@@ -59,6 +59,8 @@ export async function meetSession(
   { bucket, partition }: ReadTarget,
 ): Promise<readonly PartitionSeen[]> {
   const { level, name } = readLevel(local, context, bucket);
+  if (besideSession(context.readLevel) !== undefined)
+    await meetSession(local, { ...context, readLevel: "session" }, { bucket, ...(partition && { partition }) });
   if (level === "session" && context.keepsDefaultLevel && isCounting(usualLevel(local, "r", bucket)))
     await meetSession(local, { ...context, readLevel: undefined }, { bucket, ...(partition && { partition }) });
   const timeoutMs = context.timeoutMs ?? (level === "session" ? SESSION_MS : LEVEL_MS);
@@ -171,7 +173,7 @@ function mustHaveEndedRuns({ replica }: LocalShard): void {
 function notJoined(level: string, missing: readonly string[], timeoutMs: number): ProblemError {
   return new ProblemError(
     "level-not-met",
-    `r=${level} was not met within ${Math.round(timeoutMs)} ms: ${missing.join(", ")} did not respond, started recently and can't reach most other nodes, or have writes that have not arrived here. Retry, wait longer (timeoutMs), or leave r= out to read this node's data`,
+    `r=${level} was not met within ${Math.round(timeoutMs)} ms: ${missing.join(", ")} did not respond, started recently and can't reach most other nodes, or have writes that have not arrived here. Retry, wait longer (timeoutMs), or read this node's data with r=node`,
     { members: { missing } },
   );
 }

@@ -77,20 +77,38 @@ const LOCK: ShardOp<{ readonly name: string; readonly request: LockRequest }, Lo
   name: "lock",
   isRead: false,
   codec: jsonCodec(asIs(z.object({ name: z.string(), request: requestSchema })), asIs(viewSchema)),
-  run(local, context, { name, request }) {
-    const lock = new Lock(local, context, name);
-    switch (request.action) {
-      case "claims":
-        return lock.claims();
-      case "acquire":
-        return lock.acquire(request.lease, request.holder, request.ttlMs);
-      case "renew":
-        return lock.renew(request.lease, request.ttlMs);
-      case "release":
-        return lock.release(request.lease);
-    }
-  },
+  run: (local, context, { name, request }) =>
+    perform(new Lock(local, context, name), request).catch((error: unknown) => {
+      throw error instanceof ProblemError && error.slug === "level-not-met" ? tooFewNodes(error, context) : error;
+    }),
 };
+
+function perform(lock: Lock, request: LockRequest): Promise<LockView> {
+  switch (request.action) {
+    case "claims":
+      return lock.claims();
+    case "acquire":
+      return lock.acquire(request.lease, request.holder, request.ttlMs);
+    case "renew":
+      return lock.renew(request.lease, request.ttlMs);
+    case "release":
+      return lock.release(request.lease);
+  }
+}
+
+/** Replaces the error of a lock's read or write, whose advice is about parameters that a lock doesn't have. It leaves out `written`,
+ *  because a claim that too few nodes have is no lease. */
+function tooFewNodes({ members: { missing } }: ProblemError, { readLevel: level }: Context): ProblemError {
+  const weaker =
+    level === "quorum"
+      ? ". With level=local-quorum a lock needs only this region, but each region can then grant it"
+      : "";
+  return new ProblemError(
+    "level-not-met",
+    `too few nodes can be reached for a lock at level=${level}: ${[missing].flat().join(", ")} did not confirm in time. Retry, or wait longer (timeoutMs)${weaker}`,
+    { members: { missing } },
+  );
+}
 
 /** Advisory locks with leases. The context's read and write levels say whose agreement a lock needs. */
 export class Locks {
