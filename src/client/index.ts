@@ -3,7 +3,6 @@
 import { bucketOf } from "./bucket.ts";
 import { type DeclaredBucket, nameOf } from "./codec.ts";
 import { type Imported, type ImportOptions, type ImportRow, importRows } from "./import.ts";
-import { acquireLock, type Lock, type LockOptions } from "./lock.ts";
 import { checkBody, checkConnectOptions, checkNoMore } from "./options.ts";
 import type { Ask, Options } from "./transport.ts";
 import { Transport } from "./transport.ts";
@@ -11,7 +10,6 @@ import type { Bucket, Keys, Register } from "./types.ts";
 
 export { NotYetDurableError, OutcomeUnknownError, StarlingError } from "./errors.ts";
 export type { Imported, ImportOptions, ImportRow } from "./import.ts";
-export type { Lock, LockOptions } from "./lock.ts";
 export { keySegment } from "./segment.ts";
 export type { Ask, Options, ReadLevel, ReadOptions } from "./transport.ts";
 export type * from "./types.ts";
@@ -50,12 +48,6 @@ export class Starling {
     options?: ImportOptions,
   ): Promise<Imported> {
     return importRows(this.#transport, rows, options);
-  }
-
-  /** Acquires an advisory lock, and renews its lease until it is released. Rejects with `lock-held` if another client has the lock. The lock
-   *  can't stop a process that was paused beyond its lease, so work that must not happen twice also needs an idempotency key. */
-  lock(name: string, options?: LockOptions): Promise<Lock> {
-    return acquireLock(this.#transport, name, options);
   }
 
   /** Returns a bucket of the application's declaration, which gives it its types, defaults and checks. */

@@ -1,4 +1,5 @@
-// An advisory lock whose lease is renewed until it is released or lost.
+// `starlingdb/client/lock`: an advisory lock whose lease is renewed until it is released or lost. It is a separate entry point, because
+// most web pages don't need it.
 //
 // The client trusts a lease only from when it sent the request, on its own monotonic clock. With a TTL of 30 s, it renews every 6 s. If
 // no renewal succeeds, it reports the loss 24 s after it sent the last successful request, which leaves the work 6 s to stop.
@@ -6,8 +7,9 @@
 import { StarlingError } from "./errors.ts";
 import { refused } from "./json.ts";
 import { checkNames } from "./options.ts";
+import type { Sender } from "./reconnect.ts";
 import { throwIfAborted } from "./signals.ts";
-import { newName, pause, type Transport } from "./transport.ts";
+import { newName, pause } from "./transport.ts";
 
 export interface LockOptions {
   /** How long the lock stays taken if this process dies, from `1s` to `24h`. The default is `30s`. */
@@ -37,19 +39,22 @@ export type Lock = Disposal & {
 
 /** The part of the TTL between two renewals, and the part that is left when the loss is reported. */
 const STEP = 1 / 5;
-/** The part of the TTL for one node's response, so that a node that hangs leaves time for the next. */
+/** The part of the TTL for one node's response, so that a node that hangs leaves time for the next. Beyond `RESPONSE_MS.max`, the
+ *  client's own timeout applies. */
 const RESPONSE = 3 / 10;
-const RESPONSE_MS_MIN = 1_000;
+const RESPONSE_MS = { min: 1_000, max: 5_000 };
 const RETRY_MS = 250;
 const MS_PER: Readonly<Record<string, number>> = { ms: 1, s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 };
 
 /** Compilers that translate `await using` use the registered symbol where the runtime has none. */
 const DISPOSE = (Symbol as { asyncDispose?: symbol }).asyncDispose ?? Symbol.for("Symbol.asyncDispose");
 
-/** Sends a request about one lock. */
-type Send = (method: string, body?: object, query?: string) => Promise<Response>;
+/** Sends a request about one lock, and returns the body of the response. */
+type Send = (method: string, body?: object, query?: string) => Promise<string>;
 
-export async function acquireLock(transport: Transport, name: string, options: LockOptions = {}): Promise<Lock> {
+/** Acquires an advisory lock, and renews its lease until it is released. Rejects with `lock-held` if another client has the lock. The lock
+ *  can't stop a process that was paused beyond its lease, so work that must not happen twice also needs an idempotency key. */
+export async function lock(starling: Sender, name: string, options: LockOptions = {}): Promise<Lock> {
   checkNames(options, "ttl level wait holder signal");
   const { ttl = "30s", level = "quorum", wait = false, holder, signal } = options;
   // A URL would lose these segments.
@@ -58,25 +63,28 @@ export async function acquireLock(transport: Transport, name: string, options: L
   const ttlMs = msOf(ttl, "ttl");
   const untilMs = performance.now() + (wait === true ? Number.POSITIVE_INFINITY : wait ? msOf(wait, "wait") : 0);
   const path = `/v1/locks/${encodeURIComponent(name)}?level=${encodeURIComponent(level)}`;
-  const timeoutMs = Math.min(transport.timeoutMs, Math.max(RESPONSE_MS_MIN, RESPONSE * ttlMs));
+  const timeoutMs = Math.max(RESPONSE_MS.min, RESPONSE * ttlMs);
   // Each request is safe to repeat at another node: with its idempotency key, an acquisition gets the same lease.
-  const send: Send = (method, body, query = "") =>
-    transport.stage({
+  const send: Send = async (method, body, query = "") => {
+    const response = await starling.send({
       method,
       path: path + query,
-      timeoutMs,
+      isQuery: true,
+      ...(timeoutMs < RESPONSE_MS.max && { timeoutMs }),
       headers: { "content-type": "application/json", "idempotency-key": method === "POST" ? newName() : undefined },
       ...(body && { body: JSON.stringify(body) }),
     });
+    return response.text();
+  };
   for (;;) {
     throwIfAborted(signal);
     try {
       const sentMs = performance.now();
-      const { lease } = (await (await send("POST", { ttl, holder })).json()) as { lease: string };
-      const lock = keepRenewed(send, { ttl, lease }, ttlMs, sentMs);
-      const ended = [signal, lock.signal].find((each) => each?.aborted);
-      if (!ended) return lock;
-      await lock.release().catch(() => {}); // the lease expires anyway
+      const { lease } = JSON.parse(await send("POST", { ttl, holder })) as { lease: string };
+      const held = keepRenewed(send, { ttl, lease }, ttlMs, sentMs);
+      const ended = [signal, held.signal].find((each) => each?.aborted);
+      if (!ended) return held;
+      await held.release().catch(() => {}); // the lease expires anyway
       throw ended.reason;
     } catch (error) {
       const leftMs = untilMs - performance.now();

@@ -159,11 +159,6 @@ export class Transport {
     return this.#session.join(", ") || undefined;
   }
 
-  /** How long the client waits for a node's response, unless the request says otherwise. */
-  get timeoutMs(): number {
-    return this.options.timeoutMs ?? TIMEOUT_MS;
-  }
-
   /** Returns a transport with a separate session, and the same nodes. */
   fork(session: string | undefined): Transport {
     return new Transport({ ...this.options, session }, this.#avoidUntilMs, this.routes);
@@ -245,7 +240,7 @@ export class Transport {
     });
   }
 
-  /** Sends a request of an upload or a lock. It is repeated as freely as a query, and its outcome is never in doubt. */
+  /** Sends a request of an upload. It changes no record, so it is repeated as freely as a query, and its outcome is never in doubt. */
   stage(request: Placed): Promise<Response> {
     return this.#send({ ...request, isQuery: true }, { isWhole: true });
   }
@@ -355,14 +350,14 @@ export class Transport {
 
   /** A single attempt at one node, outside the session. */
   #probe(node: string, path: string, token: string | undefined): Promise<Response> {
-    const signal = timeoutSignal(this.timeoutMs);
+    const signal = timeoutSignal(this.options.timeoutMs ?? TIMEOUT_MS);
     return this.#fetch(node, { method: "GET", path, token }, [], signal);
   }
 
   // Sends the request to one node. Returns an error if another node may succeed, and throws an error that every node would give.
   async #try(node: string, request: Signed, isWhole: boolean, waitedMs = 0): Promise<Response | StarlingError> {
     if (isTooOld(request)) throw new OutcomeUnknownError(TOO_OLD);
-    const { signal, timeoutMs = this.timeoutMs } = request;
+    const { signal, timeoutMs = this.options.timeoutMs ?? TIMEOUT_MS } = request;
     const sent = [...this.#session, ...(request.shown ?? [])].slice(0, TOKENS_MAX);
     const timeout = new AbortController();
     const timer = setTimeout(

@@ -1,5 +1,6 @@
 import { afterEach, beforeAll, expect, test } from "vitest";
 import type { MapOf, ReadOptions, Register, Starling } from "../../src/client/index.ts";
+import { lock } from "../../src/client/lock.ts";
 import type { SimCluster } from "../sim/cluster.ts";
 import { settled } from "../sim/homes.ts";
 import { clientOf, threeRegions } from "./simulated.ts";
@@ -54,20 +55,20 @@ test.each(["plain", "homed"])("a read of %s meets both its level and its session
 test("the workers of a region that is cut off share a lock at local-quorum, and get none at quorum", async () => {
   cluster.cutRegion("eu");
   const [ada, bob] = [clientOf(cluster, "eu1"), clientOf(cluster, "eu2")];
-  const refusal = await ada.lock("job/eu/1").catch((error: Error) => error);
+  const refusal = await lock(ada, "job/eu/1").catch((error: Error) => error);
   expect(refusal).toMatchObject({ name: "StarlingError", slug: "level-not-met" });
   expect(String(refusal)).toContain("level=local-quorum");
   expect(String(refusal)).not.toMatch(/\b[rw]=/);
   const options = { level: "local-quorum", ttl: "1h" } as const;
   {
-    await using lock = await ada.lock("job/eu/1", { ...options, holder: "ada" });
-    await expect(bob.lock("job/eu/1", options)).rejects.toMatchObject({
+    await using held = await lock(ada, "job/eu/1", { ...options, holder: "ada" });
+    await expect(lock(bob, "job/eu/1", options)).rejects.toMatchObject({
       slug: "lock-held",
       problem: { holder: "ada" },
     });
-    expect(lock.signal.aborted).toBe(false);
+    expect(held.signal.aborted).toBe(false);
   }
-  await (await bob.lock("job/eu/1", options)).release();
+  await (await lock(bob, "job/eu/1", options)).release();
 });
 
 test("the read of a map has its conflicts by field, and no field's value as a sibling", async () => {
