@@ -25,6 +25,7 @@ const EXPORTS = {
 const BROWSER_EXPORTS = {
   app: "src/client/app/index.ts",
   client: "src/client/index.ts",
+  "client/lock": "src/client/lock.ts",
   "client/offline": "src/client/offline/index.ts",
   "client/offline/react": "src/client/offline/react.ts",
   "client/offline/select": "src/client/offline/select.ts",
@@ -43,7 +44,7 @@ const OF_THE_APPLICATION = ["react"];
 /** These entries take their errors from the entry that they are used with, so that `instanceof StarlingError` holds. */
 const ERRORS_FROM = [
   [/^client\/offline\//, "../offline.js"],
-  [/^client\/(?:preload|query)$/, "../client.js"],
+  [/^client\/(?:lock|preload|query)$/, "../client.js"],
 ];
 
 /** Packages that give the bundle a file and no module: Lua's WebAssembly, and the source of assets/places.tsv. bin/notices.txt

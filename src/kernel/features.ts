@@ -39,6 +39,8 @@ export const FEATURES = {
   segmentGroups: 7,
   /** A cluster can refuse writes to [buckets](docs/concepts/buckets.md) that nobody has declared or created. */
   declaredBuckets: 7,
+  /** A [listing](docs/build/http.md#list-keys) of a bucket in a home can be in reverse order. */
+  reverseListings: 7,
 } as const;
 
 export type Feature = keyof typeof FEATURES;

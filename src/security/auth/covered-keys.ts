@@ -60,8 +60,9 @@ export function scanning(replica: Scanner, ranges: RuleRanges | undefined): Scan
     async scan(request) {
       const covered = under(ranges, request.prefix);
       if (covered === null) return replica.scan(request);
-      const { bucket, after, limit } = request;
-      const remaining = covered.filter((range) => after === undefined || !isPassed(range, after));
+      const { bucket, after, limit, isReverse } = request;
+      const remaining = covered.filter((range) => after === undefined || !isPassed(range, after, isReverse));
+      if (isReverse) remaining.reverse();
       const rows: Page["rows"][number][] = [];
       let bytes = 0;
       for (const { prefix, isExact } of remaining) {
@@ -69,7 +70,8 @@ export function scanning(replica: Scanner, ranges: RuleRanges | undefined): Scan
         if (last && (rows.length >= limit || bytes >= request.maxBytes))
           return { rows, next: { bucket, key: last.key } };
         const bounds = { limit: isExact ? 1 : limit - rows.length, maxBytes: request.maxBytes - bytes };
-        const from = after?.startsWith(prefix) ? { after } : {};
+        // An exact key is the first with its prefix, so it is read forwards.
+        const from = isExact ? {} : { isReverse, ...(after?.startsWith(prefix) && { after }) };
         const page = await replica.scan({ bucket, prefix, ...bounds, ...from });
         const matching = isExact ? page.rows.filter(({ key }) => key === prefix) : page.rows;
         rows.push(...matching);
@@ -93,7 +95,8 @@ export async function countWithin(replica: Scanner, ranges: RuleRanges, bucket: 
   return records;
 }
 
-function isPassed(range: RuleRange, after: string): boolean {
+function isPassed(range: RuleRange, after: string, isReverse: boolean | undefined): boolean {
+  if (isReverse) return compareUtf8(range.prefix, after) >= 0;
   return compareUtf8(range.prefix, after) <= 0 && (range.isExact || !after.startsWith(range.prefix));
 }
 

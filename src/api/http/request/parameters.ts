@@ -9,6 +9,9 @@ const flag = z.boolean().openapi({ param: { allowEmptyValue: true } });
 const milliseconds = z.int().min(0).max(30_000);
 
 export const QUERY: Readonly<Record<string, z.ZodType>> = {
+  after: z.string().openapi({
+    description: "The listing begins after this key or folder, in the listing's direction. The key need not exist.",
+  }),
   all: flag.openapi({ description: "Deletes the whole bucket." }),
   at: z.string().openapi({ format: "date-time", description: "Shows the data as it was at this time." }),
   atomic: flag.openapi({
@@ -108,13 +111,14 @@ export const QUERY: Readonly<Record<string, z.ZodType>> = {
   }),
   r: z.string().openapi({
     description:
-      "`node` (the default) reads what this node has. `session` waits until this node has everything that the tokens in Starling-Session have seen. Other levels are named as for `w`, and merge the data of that many owners.",
+      "`node` (the default) reads what this node has. `session` waits until this node has everything that the tokens in Starling-Session have seen. Other levels are named as for `w`, and merge the data of that many owners. `session,LEVEL` waits for both.",
   }),
   device: z.string().openapi({
     description:
       "The id of one of the caller's devices. The stream also reports the device's mark, and each token says that the device is up to date.",
   }),
   region: z.string().openapi({ description: "Only values that were written in this region." }),
+  reverse: flag.openapi({ description: "Lists the keys in descending order." }),
   service: z.string().openapi({ description: "Only instances of this service." }),
   siblings: flag.openapi({ description: "Returns all concurrent values, not just the winner." }),
   since: z.union([z.int().min(0), z.string()]).openapi({
