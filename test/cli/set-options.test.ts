@@ -53,6 +53,7 @@ const ROWS: Readonly<Record<string, Row>> = {
     stored: {
       "--regions": ["--regions us,eu", { regions: ["us", "eu"] }],
       "--settle": ["--settle", { settle: true }, "--no-settle"],
+      "--field": ["--field seen=max", { fields: { seen: "max" } }, "--field none"],
       "--w": ["--w quorum", { w: "quorum" }, "--w none"],
       "--r": ["--r all", { r: "all" }, "--r none"],
     },

@@ -4,7 +4,7 @@ import { RealCluster } from "./cluster.ts";
 import { browsing } from "./secured.ts";
 
 describe.skipIf(CHROMIUM === "")("the console in a browser (skipped without chromium)", () => {
-  test("the form for a policy keeps what the user hasn't edited, and doesn't replace a newer policy", async () => {
+  test("the form for a policy keeps what the user hasn't edited, and doesn't replace a newer policy; the inbox counts by field", async () => {
     const [cluster, browser] = [await RealCluster.make(["eu"]), await openBrowser()];
     onTestFinished(() => browser.close().then(() => cluster.stopAll()));
     const { url } = await cluster.start("eu");
@@ -18,16 +18,18 @@ describe.skipIf(CHROMIUM === "")("the console in a browser (skipped without chro
         })
       ).status;
     const stored = async () => ((await (await fetch(path)).json()) as { policy: object }).policy;
-    await expect.poll(() => put({ show: "union", settle: true, w: "quorum" })).toBe(200);
+    await expect.poll(() => put({ show: "union", settle: true, fields: { seen: "min" }, w: "quorum" })).toBe(200);
 
     const page = await browser.newPage((await browsing(url)) ?? {});
     const button = (name: string) => page.getByRole("button", { name });
     await page.goto(`${url}/console/#/policies`);
     await page.getByLabel("Bucket").fill("carts");
     await page.getByRole("combobox", { name: "Show" }).selectOption("max");
+    await button("Add a field").click();
+    await page.getByRole("textbox", { name: "Field" }).last().fill("at");
     await button("Try it").click();
     await button("Set it").click();
-    await expect.poll(stored).toEqual({ show: "max", settle: true, w: "quorum" });
+    await expect.poll(stored).toEqual({ show: "max", settle: true, fields: { seen: "min", at: "max" }, w: "quorum" });
 
     await page.reload();
     await page.getByLabel("Bucket").fill("carts");
@@ -42,5 +44,12 @@ describe.skipIf(CHROMIUM === "")("the console in a browser (skipped without chro
     await button("Set it").click();
     expect((await response).status()).toBe(412);
     expect(await stored()).toEqual({ show: "union", w: "all" });
+
+    const line = { bucket: "shop", key: "ticket/1", type: "map", value: { owner: { type: "register", value: "bob" } } };
+    const body = JSON.stringify({ ...line, siblings: [{ path: ["owner"], value: "zoe" }] });
+    await fetch(`${url}/v1/import`, { method: "POST", headers: { "content-type": "application/x-ndjson" }, body });
+    await page.goto(`${url}/console/#/conflicts`);
+    await button("Count by field").click();
+    expect(await page.getByLabel("By field").innerText()).toMatch(/shop\/ticket\/\s+owner\s+1/);
   });
 });

@@ -174,6 +174,25 @@ test("conflicts are read under the present policy, also if no backup before the 
   expect([await read("deleted"), await read("untouched")]).toEqual([1, 1]);
 });
 
+test("conflicts are read under the present policies of their fields", async () => {
+  const line = {
+    bucket: "ranked",
+    key: "k",
+    type: "map",
+    value: { n: { type: "register", value: 1 } },
+    siblings: [{ path: ["n"], value: 2 }],
+  };
+  const body = JSON.stringify(line);
+  await textAt(`${url}/v1/import`, { method: "POST", headers: { "content-type": "application/x-ndjson" }, body });
+  await printed("backup", "now");
+  const at = await moment();
+  expect(await textAt(`${url}/v1/kv/ranked/k`)).toBe('{"n":1}');
+  await textAt(`${url}/v1/kv/ranked/k`, { method: "DELETE" });
+  expect(await printed("policy", "set", "ranked", "lww", "--field", "n=fww")).toMatch(/^0 /);
+  expect(await restore("ranked", "--at", at)).toMatch(/^0 /);
+  expect(await textAt(`${url}/v1/kv/ranked/k`)).toBe('{"n":2}');
+});
+
 test("an option that is repeated, or that another one would override, is refused", async () => {
   expect(await restore("shop", "--bucket", "carts")).toMatch(/^2 .*--bucket takes one value/s);
   expect(await restore("shop", "--record", "a", "--record", "b")).toMatch(/^2 .*--record takes one value/s);

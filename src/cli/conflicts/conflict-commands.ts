@@ -18,7 +18,9 @@ import {
   withFilters,
 } from "./conflict-views.ts";
 import { describeGaps, type Gaps, joinGaps } from "./gaps.ts";
+import { fieldsText } from "./policy-change.ts";
 import { resolveCommand, undoCommand } from "./resolve-commands.ts";
+import { summaryCommand } from "./summary-command.ts";
 
 // `starling conflicts` and `starling explain`: show concurrent values, and why one of them is the winner.
 
@@ -26,10 +28,12 @@ export function conflictsCommand(): Command {
   const command = new Command("conflicts").description(
     "list, resolve and undo conflicts, which are concurrent values of one record",
   );
-  for (const make of [listCommand, showCommand, resolveCommand, undoCommand]) command.addCommand(make());
+  for (const make of [listCommand, summaryCommand, showCommand, resolveCommand, undoCommand])
+    command.addCommand(make());
   return withExamples(
     command,
     ["what is in conflict", "conflicts ls"],
+    ["which fields have the most conflicts", "conflicts summary"],
     ["all sides of one", "conflicts show ID"],
     ["resolve it", "conflicts resolve ID --choose DOT --reason 'asked the customer'"],
     ["undo the resolution", "conflicts undo ID"],
@@ -127,7 +131,7 @@ export function showConflict(out: Output, conflict: ConflictView): void {
   const { outdated, id, bucket, key, policy, places } = conflict;
   if (outdated !== undefined)
     out.note(out.color.yellow(`the values have changed since; the conflict's id is now ${id}`));
-  out.line(`${bucket}/${key}  conflict ${id}  shown by policy ${policy.name}`);
+  out.line(`${bucket}/${key}  conflict ${id}  shown by policy ${policy.name}${fieldsText(policy.fields)}`);
   out.table(
     ["field", "value", "shows", "region", "author", "time", "dot"],
     places.flatMap(({ path, shown, siblings, base }) => [
@@ -198,7 +202,7 @@ export function showExplanation(out: Output, response: ExplainResponse): void {
     );
   else
     out.line(
-      `${bucket}/${key} is a ${type} in partition ${partition}; policy ${policy.name} shows ${valueText(shown)}`,
+      `${bucket}/${key} is a ${type} in partition ${partition}; policy ${policy.name}${fieldsText(policy.fields)} shows ${valueText(shown)}`,
     );
   if (response.conflict !== null) out.line(`conflict ${response.conflict}`);
   out.table(

@@ -27,10 +27,14 @@ export interface ConflictFilter {
   readonly order?: string;
 }
 
-export function withFilters(command: Command): Command {
+export function withKeyFilters(command: Command): Command {
   return command
     .option("--bucket <bucket>", "only conflicts in this bucket")
-    .option("--prefix <prefix>", "only keys that begin with this text")
+    .option("--prefix <prefix>", "only keys that begin with this text");
+}
+
+export function withFilters(command: Command): Command {
+  return withKeyFilters(command)
     .option("--region <region>", "only conflicts with a value that was written in this region")
     .option("--author <author>", "only conflicts with a value by this author")
     .option("--type <type>", `only conflicts with a value of this type: ${TYPE_NAMES.join(", ")}`)

@@ -4,11 +4,20 @@ import { POLICY_NAMES } from "../../core/conflicts/policy-names.ts";
 import { type Context, contextOf, withExamples } from "../framework/context.ts";
 import { exactText } from "../framework/exact-json.ts";
 import type { NodeClient } from "../framework/http-client.ts";
-import { conditionFor, ifReadable, retryOnMismatch, unreadable } from "../framework/stored-options.ts";
+import { collect, conditionFor, ifReadable, retryOnMismatch, unreadable } from "../framework/stored-options.ts";
 import { type Consent, requireConsent, YES } from "../output/consent.ts";
 import type { Output } from "../output/output.ts";
 import { writeHeaders } from "../records/write-options.ts";
-import { beginsToSettle, namesEverything, type Policy, type PolicyOptions, policyAfter } from "./policy-change.ts";
+import { queryOf as conflictQueryOf } from "./conflict-views.ts";
+import {
+  beginsToSettle,
+  fieldsText,
+  fieldsToSettle,
+  namesEverything,
+  type Policy,
+  type PolicyOptions,
+  policyAfter,
+} from "./policy-change.ts";
 
 type PolicyView = ResponseOf<"GET /v1/policies">["policies"][number];
 
@@ -67,6 +76,11 @@ function withPolicy(command: Command, policies: string): Command {
       "for region-order: the regions whose values win, the most important first, such as eu,us,ap",
     )
     .option("--settle", "also resolve the conflicts that this policy can decide")
+    .option(
+      "--field <name=policy>",
+      "give a top-level field of maps its own policy, which also resolves its conflicts (repeatable). NAME=none removes one, and none all others",
+      collect,
+    )
     .addOption(prefixOption());
 }
 
@@ -95,6 +109,7 @@ function setCommand(): Command {
     ["keep concurrent values visible", 'policy set carts siblings --reason "sums were lost"'],
     ["the first region's value wins", "policy set prices region-order --regions eu,us,ap"],
     ["only for keys with a prefix, and resolved automatically", "policy set carts union --prefix wish/ --settle"],
+    ["resolve one field automatically", "policy set support lww --prefix ticket/ --field lastActivity=max"],
     ["only if nobody changed it meanwhile", "policy set carts union --if-version 17"],
     ["writes reach a majority of all nodes before they are acknowledged", "policy set orders lww --w quorum"],
     ["remove that level, and keep the other options", "policy set orders lww --w none"],
@@ -117,8 +132,9 @@ async function setPolicy({ out, client }: Context, bucket: string, show: string,
       ...conditionFor(current?.version ?? null, ifVersion, isComplete),
     };
     const applied = policy ?? (await inheritedPolicy(client, bucket, prefix));
-    if (applied && beginsToSettle(current?.policy ?? null, applied))
-      await confirmSettling(client, bucket, applied, options);
+    const before = current?.policy ?? null;
+    if (applied && beginsToSettle(before, applied)) await confirmSettling(client, bucket, applied, options);
+    else if (applied) await confirmSettlingFields(client, bucket, fieldsToSettle(before, applied), options);
     if (!policy) {
       await client.send("DELETE", path, headers);
       return out.result({ bucket, policy: null }, () => out.line(`${keys} uses the default policy again`));
@@ -126,7 +142,9 @@ async function setPolicy({ out, client }: Context, bucket: string, show: string,
     const response = await client.json("PUT", path, policy, { headers });
     out.result(response, () => out.line(`${keys} has policy ${textOf(policy)} (version ${response.version})`));
   }).catch((error: unknown) => {
-    throw isUnreadable ? unreadable(error, `the policy of ${keys}`, "--w, --r, and --settle or --no-settle") : error;
+    throw isUnreadable
+      ? unreadable(error, `the policy of ${keys}`, "--w, --r, --field none, and --settle or --no-settle")
+      : error;
   });
 }
 
@@ -153,6 +171,32 @@ async function confirmSettling(client: NodeClient, bucket: string, policy: Polic
   );
 }
 
+/** The count is an upper bound, because it includes the keys of longer prefixes that have their own policies. */
+async function confirmSettlingFields(
+  client: NodeClient,
+  bucket: string,
+  fields: readonly string[],
+  options: SetOptions,
+): Promise<void> {
+  if (options.yes || fields.length === 0) return;
+  const query = conflictQueryOf({ bucket, ...(options.prefix !== undefined && { prefix: options.prefix }) });
+  // A caller with rules on keys gets a summary of those keys only, but isn't allowed to read the policy.
+  const summary =
+    (await ifReadable(client.get(pathOf(bucket)))) &&
+    (await ifReadable(client.get(`/v1/conflicts/summary/fields?${query}`)));
+  const groups = summary?.complete
+    ? summary.groups.filter(({ field }) => field !== null && fields.includes(field))
+    : null;
+  const count = groups?.reduce((sum, { open }) => sum + open, 0);
+  if (count === 0) return;
+  const conflicts =
+    count === undefined ? "the open conflicts" : `up to ${count} open ${count === 1 ? "conflict" : "conflicts"}`;
+  await requireConsent(
+    options,
+    `the policy will resolve ${conflicts} of ${fields.join(", ")} in bucket ${bucket}, and discard the losing values`,
+  );
+}
+
 type Simulated = ResponseOf<"POST /v1/policies/{bucket}/simulate">;
 
 function simulate(
@@ -172,13 +216,20 @@ function simulateCommand(): Command {
     .option("--limit <n>", "how many changes to show", "20")
     .action(async (bucket: string, show: string, options: PolicyOptions & { limit: string }, self: Command) => {
       const { out, client } = contextOf(self);
-      const policy = policyAfter(show, options) ?? { show };
+      // Like `policy set`, this keeps the stored policies of fields.
+      const { isDefault, policy: current } = await client.get(pathOf(bucket, options.prefix));
+      const stored = isDefault || !current.fields ? null : { show, fields: current.fields };
+      const policy = policyAfter(show, options, stored) ?? { show };
       const response = await simulate(client, bucket, policy, options.limit, options.prefix);
       const print = (): void => showSimulated(out, response);
       if (response.open.complete && response.past.complete) return out.result(response, print);
       out.partial(response, ["not all conflicts were examined: narrow the keys with --prefix"], print);
     });
-  return withExamples(command, ["before it is set", "policy simulate carts union"]);
+  return withExamples(
+    command,
+    ["before it is set", "policy simulate carts union"],
+    ["for one field", "policy simulate support lww --prefix ticket/ --field lastActivity=max"],
+  );
 }
 
 function showSimulated(out: Output, { open, past, changes }: Simulated): void {
@@ -238,7 +289,8 @@ function showPolicies(out: Output, policies: readonly PolicyView[]): void {
   );
 }
 
-function textOf({ show, regions, settle, w, r }: Policy): string {
+function textOf({ show, regions, settle, fields, w, r }: Policy): string {
   const levels = [...(w === undefined ? [] : [`w=${w}`]), ...(r === undefined ? [] : [`r=${r}`])];
-  return [show, ...(regions ?? []), ...(settle ? ["(settles)"] : []), ...levels].join(" ");
+  const ofRecord = [show, ...(regions ?? []), ...(settle ? ["(settles)"] : [])].join(" ");
+  return [ofRecord + fieldsText(fields), ...levels].join(" ");
 }

@@ -2,7 +2,7 @@ import type { Cell, Row, SlotType } from "../../../crdt/index.ts";
 import { register } from "../../../crdt/index.ts";
 import { LWW, type Policy } from "./policy.ts";
 import { cellsOf, fieldsOf, nameOfType, placeOf, typeAt, winnerAt } from "./projection.ts";
-import { showRegister } from "./resolution-rules.ts";
+import { policyOver, showRegister } from "./resolution-rules.ts";
 
 // Explains why each value of a row wins or loses, for users who inspect a conflict.
 
@@ -43,7 +43,7 @@ function explainAt(cells: readonly Cell[], depth: number, isVisible: boolean, po
       return fieldsOf(inside, depth).flatMap(([, below]) => explainAt(below, depth + 1, isSlotVisible, policy));
     if (placeType !== shownType)
       return inside.map((cell) => ({ cell, type, isShown: false, why: "other-type" as const }));
-    return explainSlot(type, inside, isSlotVisible, policy);
+    return explainSlot(type, inside, isSlotVisible, policyOver(inside, policy));
   });
 }
 

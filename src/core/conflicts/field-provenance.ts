@@ -43,16 +43,18 @@ export function writerOf({ seen, offline }: Request, next: Dot, removes: readonl
 }
 
 /** Returns the values that a write adds. A JSON object gets a trace if it replaces all values at its path, or if a device reports what it
- *  changed. For other values, this node doesn't know what the writer changed. */
+ *  changed. For other values, this node doesn't know what the writer changed.
+ *  @param isMerged says at which paths the policy needs traces */
 export function withTraces(
   row: Row,
   { adds, removes }: { adds: readonly Add[]; removes: readonly Dot[] },
   writer?: Writer,
+  isMerged: (path: Path) => boolean = () => true,
 ): Add[] {
   const removed = new Set(removes.map(dotKey));
   return adds.map((add) => {
     const { path, content } = add;
-    if (content.kind !== "register" || content.isPatch || hasAllStepsInTrace(content)) return add;
+    if (content.kind !== "register" || content.isPatch || !isMerged(path) || hasAllStepsInTrace(content)) return add;
     const before = registersAt(row, path);
     const replaced = writer?.replaced?.filter((value) => samePath(value.path, path)) ?? [];
     if (before.length + replaced.length === 0) return add;

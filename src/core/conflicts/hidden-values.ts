@@ -1,7 +1,7 @@
 import { type Cell, type DotKey, dotKey, filterRow, type Row, register } from "../../../crdt/index.ts";
 import { type Conflict, conflictsOf } from "./conflict.ts";
 import { latest } from "./orderings.ts";
-import type { Policy } from "./policy.ts";
+import { isLeftToUsers, type Policy } from "./policy.ts";
 import { placeOf, typeAt } from "./projection.ts";
 import { mergesAll, showRegister } from "./resolution-rules.ts";
 
@@ -23,14 +23,18 @@ function visibleRegisters(cells: readonly Cell[], policy: Policy): readonly Cell
   return register.show(cells).find((sibling) => sibling.cells.includes(chosen))?.cells ?? [];
 }
 
+/** True if a plain read returns all concurrent values of the record, because one of its conflicts has no winner. */
+export function showsAllValues(conflicts: readonly Conflict[], policy: Policy): boolean {
+  return conflicts.some((conflict) => isLeftToUsers(policy, conflict));
+}
+
 /** The row without the values that a plain read doesn't show. The same object if there are none. */
 export function asReadPlainly(
   row: Row,
   policy: Policy,
   conflicts: readonly Conflict[] = conflictsOf(row, policy),
 ): Row {
-  // Under this policy, a plain read returns all values.
-  if (conflicts.length === 0 || policy.name === "siblings") return row;
+  if (conflicts.length === 0 || showsAllValues(conflicts, policy)) return row;
   const hidden = new Set(conflicts.flatMap((conflict) => hiddenIn(conflict, policy)));
   return hidden.size === 0 ? row : filterRow(row, ({ dot }) => !hidden.has(dotKey(dot)));
 }

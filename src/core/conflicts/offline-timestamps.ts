@@ -1,7 +1,7 @@
 import type { Add, Dot, Hlc, Row, Stamp, TraceStep, ValueId, VersionVector } from "../../../crdt/index.ts";
 import { compareHlc, dotKey, samePath, tickHlc } from "../../../crdt/index.ts";
 import { originOf } from "./orderings.ts";
-import type { Policy } from "./policy.ts";
+import { type Policy, policyAt } from "./policy.ts";
 
 // Timestamps for offline writes. A device's value arrives long after it was written. Its stamp says when it arrived, because history and
 // backups use stamps. Its origin says when it was written, and conflict policies use the origin.
@@ -46,14 +46,14 @@ interface Write {
 
 /** Returns the values that a write adds. Each register is dated after the values that it replaces, and no later than its arrival. Within
  *  its possible time range, it gets the time that is least favourable under the policy, so that a wrong clock gains nothing. */
-export function withDates(row: Row, write: Write, { assigned }: OfflineWrite, policy: Pick<Policy, "name">): Add[] {
+export function withDates(row: Row, write: Write, { assigned }: OfflineWrite, policy: Policy): Add[] {
   const { adds, removes, next, stamp } = write;
   const replaced = removes.flatMap((dot) => row.cells.get(dotKey(dot)) ?? []);
   return adds.map((add, at) => {
     const { path, content } = add;
     const times = content.kind === "register" && assigned.get(JSON.stringify(path));
     if (!times) return add;
-    const ms = Math.max(0, Math.floor(policy.name === "fww" ? times.latestMs : times.earliestMs));
+    const ms = Math.max(0, Math.floor(policyAt(policy, path).name === "fww" ? times.latestMs : times.earliestMs));
     let hlc: Hlc = { ms, counter: 0 };
     for (const cell of replaced) {
       const seen = samePath(cell.path, path) && originOf(cell);

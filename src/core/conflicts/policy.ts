@@ -15,18 +15,58 @@ export interface Policy {
   readonly ranks: ReadonlyMap<string, number>;
   /** True if the policy also resolves the conflicts that it can decide (replica/resolver/resolver.ts). */
   readonly settles: boolean;
+  /** The policies that apply instead of this one to some top-level fields of a map. See `policyAt`. */
+  readonly fields: ReadonlyMap<string, Policy>;
 }
 
 const NO_RANKS: ReadonlyMap<string, number> = new Map();
 
 /** The default policy. */
-export const LWW: Policy = { name: "lww", version: 1, fingerprint: "1", ranks: NO_RANKS, settles: false };
+export const LWW: Policy = {
+  name: "lww",
+  version: 1,
+  fingerprint: "1",
+  ranks: NO_RANKS,
+  settles: false,
+  fields: new Map(),
+};
+
+/** The policy of the values at a path of a record. A field's policy covers the values at and below that field. */
+export function policyAt(policy: Policy, path: readonly string[]): Policy {
+  const field = path[0];
+  return (field !== undefined && policy.fields.get(field)) || policy;
+}
+
+/** True if the record's own policy, or that of one of its fields, passes the test. */
+function somePolicy(policy: Policy, test: (part: Policy) => boolean): boolean {
+  return test(policy) || (policy.fields.size > 0 && policy.fields.values().some(test));
+}
+
+/** True if the policy resolves the conflicts at some paths of a record. */
+export function settlesSome(policy: Policy): boolean {
+  return somePolicy(policy, ({ settles }) => settles);
+}
+
+/** True if the policy merges JSON at some paths of a record, for which writes must record what they change. */
+export function mergesSomeJson(policy: Policy): boolean {
+  return somePolicy(policy, ({ name }) => name === "json-merge");
+}
+
+export function mergesJsonAt(policy: Policy, path: readonly string[]): boolean {
+  return policyAt(policy, path).name === "json-merge";
+}
+
+/** True if the policy picks no winner at this path. A plain read of a record with such a conflict returns all its values. */
+export function isLeftToUsers(policy: Policy, { path }: { readonly path: readonly string[] }): boolean {
+  return policyAt(policy, path).name === "siblings";
+}
 
 /** A policy as the control plane stores it. */
 export interface PolicyDefinition {
   readonly show: PolicyName;
   readonly regions?: readonly string[];
   readonly settle?: boolean | undefined;
+  readonly fields?: Readonly<Record<string, PolicyName>> | undefined;
 }
 
 /** Builds a policy from its stored form. @param regions the region of each member */
@@ -35,8 +75,13 @@ export function policyOf(definition: PolicyDefinition, version: number, regions:
   const ranks = order ? ranksOf(order, regions) : NO_RANKS;
   // The fingerprint also hashes the content, because a version can be reused: recovery from a lost quorum drops
   // versions that no survivor had.
-  const content = JSON.stringify([name, [...ranks]]);
-  return { name, version, fingerprint: `${version}.${fnv1a(utf8(content)).toString(36)}`, ranks, settles: settle };
+  const named = Object.entries(definition.fields ?? {}).sort(([a], [b]) => compareText(a, b));
+  const content = JSON.stringify([name, [...ranks], ...named]);
+  const fingerprint = `${version}.${fnv1a(utf8(content)).toString(36)}`;
+  const fields = new Map(
+    named.map(([field, show]) => [field, { ...LWW, name: show, version, fingerprint, settles: true }]),
+  );
+  return { name, version, fingerprint, ranks, settles: settle, fields };
 }
 
 function ranksOf(order: readonly string[], regions: ReadonlyMap<string, string>): ReadonlyMap<string, number> {

@@ -16,7 +16,7 @@ import { latest } from "./orderings.ts";
 import { LWW, type Policy } from "./policy.ts";
 import { cellsAsRead, contendersAtKey, isApartFromHash, isOfNumber } from "./redis-numbers.ts";
 import type { ShownRegister } from "./register-merge.ts";
-import { leading, showRegister } from "./resolution-rules.ts";
+import { leading, policyOver, showRegister } from "./resolution-rules.ts";
 
 // The projection of a row: the one value that readers see, computed from its siblings under a policy. It is never stored, so no policy
 // loses data (I4).
@@ -131,7 +131,7 @@ export function fieldsOf(cells: readonly Cell[], depth: number): [string, Cell[]
 /** Where types clash, one cell's type wins: that of the latest cell, unless the policy prefers another writer.
  *  A Redis number competes with a register at its key as in GET: by its `$value`, however late its increments are. */
 export function winnerAt(cells: readonly Cell[], depth: number, policy: Policy): Cell {
-  if (depth > 0 || cells.length === 1) return leading(cells, policy);
+  if (depth > 0 || cells.length === 1) return leading(cells, policyOver(cells, policy));
   const leader = leading(contendersAtKey(cells), policy);
   const isAtKey = ({ path, content }: Cell): boolean => path.length === 0 && content.kind === "register";
   if (!(isAtKey(leader) || isOfNumber(leader)) || !cells.some(isAtKey)) return leader;

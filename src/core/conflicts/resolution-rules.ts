@@ -4,7 +4,7 @@ import { isTextType } from "../../kernel/content-types.ts";
 import { nodeOfActor } from "../../kernel/ids.ts";
 import { compareNumbers, isNumber, jsonOf } from "./json-text.ts";
 import { contentOf, earlier, later, latest, originOf, preferred } from "./orderings.ts";
-import type { Policy } from "./policy.ts";
+import { type Policy, policyAt } from "./policy.ts";
 import type { PolicyName } from "./policy-names.ts";
 import { mergeOf, type ShownRegister, unionOf, valueIn } from "./register-merge.ts";
 
@@ -31,16 +31,17 @@ const RULES: Readonly<Record<PolicyName, Rule>> = {
   "region-order": { chooseOfAll: inRegion },
 };
 
-/** The cell whose type wins, among cells of any types at one path. */
+/** The cell whose type wins, among cells of any types at one path. The caller passes the policy of that path. */
 export function leading(cells: readonly Cell[], { name, ranks }: Policy): Cell {
   const rule = RULES[name];
   return "chooseOfAll" in rule ? rule.chooseOfAll(cells, ranks) : latest(cells);
 }
 
 /** The visible value of several registers at one path. */
-export function showRegister(cells: readonly Cell[], policy: Policy): ShownRegister {
+export function showRegister(cells: readonly Cell[], ofRecord: Policy): ShownRegister {
   const [only] = cells;
   if (only && cells.length === 1) return valueIn(only);
+  const policy = policyOver(cells, ofRecord);
   const rule = RULES[policy.name];
   if ("join" in rule) return rule.join(cells) ?? valueIn(latest(cells));
   return valueIn("choose" in rule ? rule.choose(cells) : leading(cells, policy));
@@ -48,9 +49,14 @@ export function showRegister(cells: readonly Cell[], policy: Policy): ShownRegis
 
 /** True if the policy joins these registers into one value, without choosing among their parts. */
 export function mergesAll(cells: readonly Cell[], policy: Policy): boolean {
-  const rule = RULES[policy.name];
+  const rule = RULES[policyOver(cells, policy).name];
   const joined = "join" in rule ? rule.join(cells) : null;
   return joined !== null && !joined.contested;
+}
+
+/** The policy of cells that are all at the record's key, or all in one of its fields. */
+export function policyOver(cells: readonly Cell[], policy: Policy): Policy {
+  return policyAt(policy, cells[0]?.path ?? []);
 }
 
 /** Ranks after all regions that an order can list. */

@@ -5,7 +5,7 @@ import { asOverwrite, withMergedPatches } from "./concurrent-patches.ts";
 import { traceOfRepeat } from "./field-provenance.ts";
 import { contentOf, later, latest, originOf } from "./orderings.ts";
 import type { Policy } from "./policy.ts";
-import { showRegister } from "./resolution-rules.ts";
+import { policyOver, showRegister } from "./resolution-rules.ts";
 
 // Undoes a resolution or a deletion by a compensating write, because a removed dot can never come back.
 
@@ -48,7 +48,7 @@ function hasClash(slots: readonly { readonly path: readonly string[] }[]): boole
 
 /** Each value keeps its original origin and trace, because the undo gives all values the same writer and time. */
 function rankedAsBefore(cells: readonly Cell[], policy: Policy): Content[] {
-  const isMerged = policy.name === "json-merge";
+  const isMerged = policyOver(cells, policy).name === "json-merge";
   return register.show(cells).map(({ cells: equalCells }) => {
     const cell = showRegister(equalCells, policy).cell ?? latest(equalCells);
     return { ...contentOf(cell), origin: originOf(cell), ...(isMerged && { trace: traceOfRepeat(cell) }) };

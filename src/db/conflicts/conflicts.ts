@@ -9,6 +9,7 @@ import type { Router } from "../router/router.ts";
 import { RawJson, type View } from "../values/json.ts";
 import { type EventFilter, eventsOf, type Listener, MergedEvents, StreamCount } from "./events.ts";
 import { explainKey } from "./explain.ts";
+import { type FieldFilter, fieldSummaryOf } from "./field-counts.ts";
 import {
   type ConflictQuery,
   conflictsPage,
@@ -22,7 +23,7 @@ import { type MergedPage, mergedPage } from "./merged-pages.ts";
 import type { Outcome } from "./open-conflict.ts";
 import { type BulkResolution, type ResolveRequest, type Rule, resolveConflict, settleByRule } from "./resolve.ts";
 import { callAll, isLocal, omissionsView, type Scope, scopeOf } from "./scope.ts";
-import { COUNTS, EVENTS, PAGE, SETTLE, SIMULATE } from "./shard-ops.ts";
+import { COUNTS, EVENTS, FIELD_COUNTS, PAGE, SETTLE, SIMULATE } from "./shard-ops.ts";
 import { addTallies, type Differences, NO_TALLIES, type SimulationRequest, totalsOf } from "./simulation.ts";
 import { getSettled, type UndoRequest, undoSettling } from "./undo.ts";
 
@@ -42,6 +43,7 @@ export class Conflicts {
     this.#router = router;
     router.serve(PAGE);
     router.serve(COUNTS);
+    router.serve(FIELD_COUNTS);
     router.serve(SETTLE);
     router.serve(EVENTS);
     router.serve(SIMULATE);
@@ -75,6 +77,16 @@ export class Conflicts {
     const responses = await callAll(scope, missing, (shard) => this.#router.one(shard, COUNTS, context, null));
     const counts = responses.map(({ said }) => said);
     const view = summaryOf((isLocal(scope) && counts[0]) || joinCounts(counts));
+    const complete = view.complete && missing.size + scope.elsewhere.length === 0;
+    return { ...view, complete, ...omissionsView(scope, missing) };
+  }
+
+  /** Counts the open conflicts by key prefix and field. Unlike `summary`, this reads their rows. */
+  async summaryByField(context: Context, filter: FieldFilter): Promise<View> {
+    const scope = this.#scopeFor(context, "read", filter);
+    const missing = new Set<string>();
+    const responses = await callAll(scope, missing, (shard) => this.#router.one(shard, FIELD_COUNTS, context, filter));
+    const view = fieldSummaryOf(responses.map(({ said }) => said));
     const complete = view.complete && missing.size + scope.elsewhere.length === 0;
     return { ...view, complete, ...omissionsView(scope, missing) };
   }

@@ -183,7 +183,10 @@ export function summaryView(
   };
 }
 
-async function groupsOf(local: LocalShard, caller: Principal): ReturnType<LocalShard["replica"]["conflictCounts"]> {
+export async function groupsOf(
+  local: LocalShard,
+  caller: Principal,
+): ReturnType<LocalShard["replica"]["conflictCounts"]> {
   const all = (await local.replica.conflictCounts()).filter(({ bucket }) => livesHere(local, bucket));
   const groups = all.filter(({ bucket }) => caller.may("read", bucket));
   for (const bucket of caller.ruledBuckets)
@@ -221,7 +224,7 @@ export function joinCounts(all: readonly Counts[]): Counts {
 }
 
 /** The most groups that a summary lists. */
-const GROUPS_MAX = 1_000;
+export const GROUPS_MAX = 1_000;
 
 export function summaryOf({ groups, open }: Counts): { readonly complete: boolean; readonly [name: string]: View } {
   const byBucket = new Map<string, number>();

@@ -15,6 +15,7 @@ import { parseJson, RawJson, toJson } from "../values/json.ts";
 import { check } from "../values/validate.ts";
 import { JSON_TYPE } from "../values/values.ts";
 import { type ConflictEvent, type EventFilter, type EventSource, eventsOf, type Listener } from "./events.ts";
+import { type FieldCounts, type FieldFilter, fieldCountsOf } from "./field-counts.ts";
 import { type ConflictQuery, type Counts, countsOf } from "./listing.ts";
 import { pageOfShard, type ShardPage } from "./merged-pages.ts";
 import { type BulkResolution, type Rule, settleListed } from "./resolve.ts";
@@ -115,6 +116,34 @@ export const COUNTS: ShardOp<null, Counts> = {
     input: () => null,
     reply: jsonReply(),
     output: ({ body }) => parseBody(countsSchema, jsonIn(body)),
+  },
+};
+
+const fieldCountsSchema = z.object({
+  groups: z.array(
+    z.object({
+      bucket: z.string(),
+      prefix: z.string(),
+      field: z.string().nullable(),
+      open: count,
+      oldestMs: z.number(),
+    }),
+  ),
+  complete: z.boolean(),
+});
+
+export const FIELD_COUNTS: ShardOp<FieldFilter, FieldCounts> = {
+  name: "conflicts-field-counts",
+  isRead: true,
+  async run(local, { caller }, filter) {
+    await mustBeReadable(local);
+    return fieldCountsOf(local, caller, filter);
+  },
+  codec: {
+    request: ({ bucket, prefix }) => ({ path: `${CONFLICTS}/summary`, parameters: parametersOf({ bucket, prefix }) }),
+    input: ({ parameters }) => queryFrom(parameters),
+    reply: jsonReply(),
+    output: ({ body }) => parseBody(fieldCountsSchema, jsonIn(body)),
   },
 };
 

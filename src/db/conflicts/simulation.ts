@@ -1,6 +1,7 @@
 import type { Row } from "../../../crdt/index.ts";
 import { dotKey } from "../../../crdt/index.ts";
 import { conflictId, conflictsOf } from "../../core/conflicts/conflict.ts";
+import { showsAllValues } from "../../core/conflicts/hidden-values.ts";
 import { type AgreedPolicy, Policies, type Policy } from "../../core/conflicts/policy.ts";
 import { project } from "../../core/conflicts/projection.ts";
 import type { PolicyPlace, Policy as Terms } from "../../core/metadata/schemas.ts";
@@ -213,6 +214,6 @@ function readValueOf(row: Row, policy: Policy): View {
   const shown = project(row, policy);
   if (shown === null) return null;
   const conflicts = policy.name === "siblings" ? conflictsOf(row, policy) : [];
-  if (conflicts.length === 0) return shownView(shown);
+  if (!showsAllValues(conflicts, policy)) return shownView(shown);
   return { latest: shownView(shown), siblings: losingSiblings({ conflicts }) };
 }

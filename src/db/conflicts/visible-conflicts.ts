@@ -70,20 +70,30 @@ export async function hasConflictWithin(local: LocalShard, ranges: RuleRanges, b
   return rows.length > 0 || next !== null;
 }
 
+/** The records in conflict of one bucket, by key. They are read a page at a time. */
+export async function* eachConflictWithin(
+  local: LocalShard,
+  ranges: RuleRanges,
+  bucket: string,
+  prefix = "",
+): AsyncGenerator<ConflictPage["rows"][number], void> {
+  for (let after: OpeningPlace | null | undefined; after !== null;) {
+    const query = { order: "key", bucket, prefix, tags: [], ...PAGE, ...(after && { after }) } as const;
+    const { rows, next }: ConflictPage = await conflictsWithin(local, ranges, query);
+    yield* rows;
+    after = next;
+  }
+}
+
 /** Like `replica.conflictCounts`, for one bucket. The store counts only whole buckets, so each conflict is read. */
 export async function countsWithin(local: LocalShard, ranges: RuleRanges, bucket: string): Promise<OpeningCount[]> {
   const groups = new Map<string, OpeningCount>();
-  for (let after: OpeningPlace | null | undefined; after !== null;) {
-    const query = { order: "key", bucket, tags: [], ...PAGE, ...(after && { after }) } as const;
-    const { rows, next }: ConflictPage = await conflictsWithin(local, ranges, query);
-    for (const { row, openedMs } of rows) {
-      const conflicts = conflictsOf(row);
-      if (conflicts.length === 0) continue;
-      const { regions } = conflictIndexEntryOf(conflicts, (node) => local.replica.owners.regions.get(node), openedMs);
-      const { open = 0, oldestMs = openedMs } = groups.get(regions.join()) ?? {};
-      groups.set(regions.join(), { bucket, regions, open: open + 1, oldestMs: Math.min(oldestMs, openedMs) });
-    }
-    after = next;
+  for await (const { row, openedMs } of eachConflictWithin(local, ranges, bucket)) {
+    const conflicts = conflictsOf(row);
+    if (conflicts.length === 0) continue;
+    const { regions } = conflictIndexEntryOf(conflicts, (node) => local.replica.owners.regions.get(node), openedMs);
+    const { open = 0, oldestMs = openedMs } = groups.get(regions.join()) ?? {};
+    groups.set(regions.join(), { bucket, regions, open: open + 1, oldestMs: Math.min(oldestMs, openedMs) });
   }
   return [...groups.values()];
 }

@@ -1,6 +1,6 @@
 import type { Cell, Op, Phase, Row } from "../../../crdt/index.ts";
 import { type Conflict, conflictsOf } from "../../core/conflicts/conflict.ts";
-import type { Policies } from "../../core/conflicts/policy.ts";
+import { type Policies, type Policy, policyAt } from "../../core/conflicts/policy.ts";
 import { cellsOf, typeAt } from "../../core/conflicts/projection.ts";
 import { InputError } from "../../kernel/assert.ts";
 import type { ClientWrite } from "../../replica/api.ts";
@@ -69,7 +69,7 @@ export function recordFrom(line: unknown, policies: Pick<Policies, "of">): Impor
   writeTyped(line, [], ops);
   const guard = typeOf(line) === "map" ? mustBeMap : mustNotBeMap;
   const siblings = siblingsFrom(member(line, "siblings"));
-  const values = policies.of(bucket, key).name === "fww" ? { ops, siblings } : winnersLast(ops, siblings);
+  const values = inOrderOfWriting(ops, siblings, policies.of(bucket, key));
   return { bucket: checkBucket(bucket), key, guard, ...lifeIn(line), ...values };
 }
 
@@ -109,8 +109,20 @@ function mustNotBeMap(row: Row): void {
     throw new InputError("wrong-type", "the key holds a map, not a record of this type: delete it first");
 }
 
-/** Among concurrent values the latest wins, except under `fww`. So the first sibling at each path takes the position of the line's own
- *  value, and the line's value is written last. */
+/** Orders the writes so that the line's own values win. Among concurrent values the latest wins, except under `fww`. */
+function inOrderOfWriting(
+  ops: readonly Op[],
+  siblings: readonly Op[],
+  policy: Policy,
+): Pick<ImportedRecord, "ops" | "siblings"> {
+  const { after = [], before = [] } = Object.groupBy(siblings, ({ path }) =>
+    policyAt(policy, path).name === "fww" ? "after" : "before",
+  );
+  const ordered = winnersLast(ops, before);
+  return { ops: ordered.ops, siblings: [...ordered.siblings, ...after] };
+}
+
+/** The first sibling at each path takes the position of the line's own value, and the line's value is written last. */
 function winnersLast(ops: readonly Op[], siblings: readonly Op[]): Pick<ImportedRecord, "ops" | "siblings"> {
   if (siblings.length === 0) return { ops, siblings };
   const firsts = new Map<string, Op>();

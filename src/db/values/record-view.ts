@@ -1,7 +1,7 @@
 import type { Digest, DocumentContent, Phase, Row, VersionVector } from "../../../crdt/index.ts";
 import { hashKey, rowDigest } from "../../../crdt/index.ts";
 import { type Conflict, conflictId, conflictsOf } from "../../core/conflicts/conflict.ts";
-import { asReadPlainly } from "../../core/conflicts/hidden-values.ts";
+import { asReadPlainly, showsAllValues } from "../../core/conflicts/hidden-values.ts";
 import type { Policies, Policy } from "../../core/conflicts/policy.ts";
 import { project, type Shown, typeShown } from "../../core/conflicts/projection.ts";
 import { shownExpiryOf } from "../../core/conflicts/shown-expiry.ts";
@@ -183,7 +183,7 @@ export class RecordView {
 
   /** True if the record is in conflict and its policy leaves the decision to people. */
   get needsPerson(): boolean {
-    return this.policy.name === "siblings" && this.conflicts.length > 0;
+    return showsAllValues(this.conflicts, this.policy);
   }
 
   /** The id of the record's conflict; null if it has none. */

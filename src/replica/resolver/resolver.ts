@@ -2,7 +2,7 @@ import type { Op, Row } from "../../../crdt/index.ts";
 import { dotKey, findCells, idOf, idOfText, isTombstone } from "../../../crdt/index.ts";
 import { type Conflict, conflictsOf } from "../../core/conflicts/conflict.ts";
 import { contentOf, latest, originOf } from "../../core/conflicts/orderings.ts";
-import type { Policies, Policy } from "../../core/conflicts/policy.ts";
+import { type Policies, type Policy, policyAt, settlesSome } from "../../core/conflicts/policy.ts";
 import { showRegister } from "../../core/conflicts/resolution-rules.ts";
 import { POLICY_AUTHOR } from "../../core/conflicts/settled.ts";
 import { InputError } from "../../kernel/assert.ts";
@@ -61,7 +61,7 @@ interface Listed {
   readonly awaited: Set<NodeId>;
 }
 
-/** Resolves conflicts if the policy says so. One owner resolves each conflict, by an ordinary write that removes
+/** Resolves conflicts at the paths whose policy says so. One owner resolves each conflict, by an ordinary write that removes
  *  exactly the values that it saw, and writes their current value. Values that arrive later stay, and are evaluated
  *  again. Type clashes, and fields that several writers had changed, are left to users. A new conflict is resolved once
  *  it has lasted for a while. The conflict list is scanned for conflicts that are older than the policy, and for those
@@ -133,7 +133,7 @@ export class ConflictResolver {
   #follow(): void {
     const versions = new Map<string, string>();
     for (const { bucket, policy } of this.#options.policies.all)
-      if (policy.settles) versions.set(bucket, `${versions.get(bucket) ?? ""} ${policy.name} ${policy.version}`);
+      if (settlesSome(policy)) versions.set(bucket, `${versions.get(bucket) ?? ""} ${policy.name} ${policy.version}`);
     for (const bucket of this.#lists.keys()) if (!versions.has(bucket)) this.#lists.delete(bucket);
     for (const [bucket, version] of versions)
       if (this.#lists.get(bucket)?.version !== version)
@@ -210,9 +210,12 @@ export class ConflictResolver {
 
   #resolutionOf({ bucket, key, row }: RowKey & ScanResult): Resolution | null {
     const policy = this.#options.policies.of(bucket, key);
-    if (!policy.settles) return null;
-    const places = conflictsOf(row, policy).filter(({ kind, contested }) => kind === "siblings" && !contested);
+    if (!settlesSome(policy)) return null;
+    const places = conflictsOf(row, policy).filter(
+      ({ kind, contested, path }) => kind === "siblings" && !contested && policyAt(policy, path).settles,
+    );
     if (places.length === 0) return null;
+    const names = new Set(places.map(({ path }) => policyAt(policy, path).name));
     const dots = places.flatMap(({ cells }) => cells.map(({ dot }) => dot));
     const write: ClientWrite = {
       bucket,
@@ -221,7 +224,7 @@ export class ConflictResolver {
       seen: { dots },
       settles: true,
       repeats: places.flatMap(({ shown, cells }) => shown ?? cells),
-      author: `${POLICY_AUTHOR}${policy.name}`,
+      author: `${POLICY_AUTHOR}${[...names].join(", ")}`,
       reason: `settled by version ${policy.version} of the policy`,
       guard: (now, _alike, _ends, stored = now) => {
         if (!dots.every((dot) => now.cells.has(dotKey(dot)))) throw new InputError("settled", "somebody was faster");

@@ -148,7 +148,14 @@ describe("where clients must show a token", async () => {
     exchange(eu, us);
     const { secret } = await tokenFor(eu, "read:shop write:shop", { label: "till" });
     const get = async (path: string): Promise<string> => (await eu.call("GET", path, as(secret))).text();
-    for (const path of ["/v1/kv", "/v1/export", "/v1/conflicts", "/v1/conflicts/summary", "/v1/policies"]) {
+    for (const path of [
+      "/v1/kv",
+      "/v1/export",
+      "/v1/conflicts",
+      "/v1/conflicts/summary",
+      "/v1/conflicts/summary/fields",
+      "/v1/policies",
+    ]) {
       const text = await get(path);
       expect([path, text.includes("shop"), text.includes("vault")]).toEqual([path, true, false]);
       const everything = await (await eu.call("GET", path, as(DISK))).text();

@@ -35,6 +35,7 @@ const READS = [
   "/v1/explain/b/k",
   "/v1/conflicts",
   "/v1/conflicts/summary",
+  "/v1/conflicts/summary/fields",
   "/cluster/conflicts/AAAA",
   "/v1/documents/b/k",
   "/v1/documents/b/k?field=text",

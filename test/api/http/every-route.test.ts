@@ -49,6 +49,7 @@ const LINES: Readonly<Record<string, Line>> = {
   "GET /cluster/conflicts/policies": {},
   "PUT /cluster/conflicts/policies": { ...CHANGE, body: { bucket: "carts", policy: { show: "max" } } },
   "GET /cluster/conflicts/summary": {},
+  "GET /cluster/conflicts/summary/fields": {},
   "GET /cluster/conflicts/{id}": { named: "AAAA" },
   "POST /cluster/conflicts/{id}/resolve": { named: "AAAA", body: { choose: "a" } },
   "POST /cluster/offer": {},

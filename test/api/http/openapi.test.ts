@@ -161,6 +161,7 @@ const CALLS: readonly (readonly [route: string, path: string, init?: RequestInit
   ...["/v1/conflicts", "/cluster/conflicts"].flatMap((at) => [
     [`get ${at}`, `${at}?limit=1`] as const,
     [`get ${at}/summary`, `${at}/summary`] as const,
+    [`get ${at}/summary/fields`, `${at}/summary/fields`] as const,
     [`get ${at}/{id}`, `${at}/ID`] as const,
     [`post ${at}/resolve`, `${at}/resolve?dryRun&olderThanMs=0`, json({ take: "shown" })] as const,
     [`post ${at}/{id}/resolve`, `${at}/ID/resolve?dryRun`, json({ value: 1 })] as const,

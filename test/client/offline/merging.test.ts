@@ -10,10 +10,10 @@ function pass(kit: Kit, ms: number): void {
   kit.time.advance(ms);
 }
 
-async function withPolicy(show: string): Promise<Kit> {
+async function withPolicy(show: string, more: object = {}): Promise<Kit> {
   const kit = await deviceKit();
   kit.node.policies.agreed = () => kit.node.plane.state;
-  expect(await kit.node.json("PUT", "/v1/policies/shop", { show })).toMatchObject({ bucket: "shop" });
+  expect(await kit.node.json("PUT", "/v1/policies/shop", { show, ...more })).toMatchObject({ bucket: "shop" });
   return kit;
 }
 
@@ -50,6 +50,20 @@ test.each([
   pass(kit, 2 * HOUR_MS);
   await kit.goOnline(copy);
   expect([copy.at("note/a").now, copy.at("note/a").siblings.length]).toEqual([shown, 1]);
+});
+
+test("a field with the policy fww gains nothing from a device's clock that was set back", async () => {
+  const kit = await withPolicy("lww", { fields: { note: "fww" } });
+  const copy = await kit.opened();
+  await kit.goOffline(copy);
+  pass(kit, HOUR_MS);
+  await kit.shop.at("cart/a").edit((it) => it.note.set("bob"));
+  pass(kit, HOUR_MS);
+  kit.time.nowMs -= 1.5 * HOUR_MS;
+  await copy.at("cart/a").edit((it) => it.note.set("ada"));
+  pass(kit, 2 * HOUR_MS);
+  await kit.goOnline(copy);
+  expect(copy.at("cart/a").now).toEqual({ note: "bob" });
 });
 
 test.each([

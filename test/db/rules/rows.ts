@@ -75,6 +75,7 @@ const OF_CONFLICTS = ["/v1/conflicts", "/cluster/conflicts"].flatMap((at) => [
     row(`get ${at}`, at + query, 200, shows),
   ),
   row(`get ${at}/summary`, `${at}/summary`, 200, has(/"open":[1-9]/)),
+  row(`get ${at}/summary/fields`, `${at}/summary/fields`, 200, has(/"open":[1-9]/)),
   row(`get ${at}/events`, `${at}/events`, 200, has(/"open":[1-9]/)),
   row(`get ${at}/{id}`, `${at}/OPEN`, 404, shows),
   row(`get ${at}/{id}/settled`, `${at}/SETTLED/settled`, 404, shows),

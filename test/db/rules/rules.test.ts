@@ -92,6 +92,11 @@ describe.each([0, 2])("with %i shards", (shards) => {
     expect((await shop.json(token, "GET", "/v1/conflicts/summary")).groups).toMatchObject([
       { open: own.length, regions: ["eu", "us"] },
     ]);
+    expect((await shop.json(token, "GET", "/v1/conflicts/summary/fields")).groups).toMatchObject([
+      { prefix: "", field: null, open: 4 },
+      { prefix: "a/", field: null, open: 3 },
+      { prefix: "d/", field: null, open: 2 },
+    ]);
   });
 
   test("a stream of changes ends when the rules change, and begins anew where it goes on", async () => {

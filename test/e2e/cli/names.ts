@@ -51,6 +51,7 @@ const CASES: readonly (readonly [line: string, code: number, said: RegExp])[] = 
       "policy simulate shpo lww",
       "policy history shpo",
       "conflicts ls --bucket shpo",
+      "conflicts summary --bucket shpo",
       "conflicts resolve --all --bucket shpo --take shown",
       "table set shpo --column a:text",
       "table set t --bucket shpo --column a:text",

@@ -20,6 +20,7 @@ import {
   wantedOf,
 } from "../resolution.ts";
 import type { ConflictView, PlaceView, SiblingView } from "../response-types.ts";
+import { FieldNames } from "./field-policies.tsx";
 import { Gone, type Outcome, Settled } from "./settled.tsx";
 import { Timeline } from "./timeline.tsx";
 
@@ -62,8 +63,8 @@ function OpenConflict(props: { conflict: ConflictView; known: ConflictView; onDo
         </a>
       </h1>
       <p>
-        These values were written concurrently. Until somebody resolves the conflict, policy <b>{policy.name}</b>{" "}
-        decides what readers see.
+        These values were written concurrently. Until somebody resolves the conflict, policy <b>{policy.name}</b>
+        <FieldNames fields={policy.fields} /> decides what readers see.
         {openedAt && (
           <>
             {" "}

@@ -6,6 +6,7 @@ import { Ago, Choice, Field, grouped, Pager, Table, Terminal, Value, Waiting } f
 import { differences } from "../resolution.ts";
 import type { ConflictView, Summary } from "../response-types.ts";
 import { Bulk } from "./bulk.tsx";
+import { ConflictGroups } from "./conflict-groups.tsx";
 import { InvalidRecords } from "./invalid-records.tsx";
 
 const PAGE = 100;
@@ -49,6 +50,7 @@ export function Conflicts({ summary }: { summary: Summary | undefined }) {
       {(!!open || activeFilters.length > 0) && (
         <Filters filter={filter} change={change} buckets={summary?.byBucket ?? {}} regions={regions} />
       )}
+      {!!open && <ConflictGroups bucket={bucket} prefix={prefix} choose={(keys) => change({ ...filter, ...keys })} />}
       {page.problem && <Waiting problem={page.problem} />}
       {gaps && <p class="unsure">{gaps}</p>}
       <Bulk

@@ -2,6 +2,7 @@ import { useState } from "preact/hooks";
 import { Problem, send, usePolled } from "../node.ts";
 import { Ago, Choice, Field, grouped, Table, Terminal, Value, Waiting } from "../parts.tsx";
 import type { ResponseOf } from "../response-types.ts";
+import { FieldPolicies, type FieldPolicy } from "./field-policies.tsx";
 
 /** The policies, each with a description of the value that wins. */
 const SHOWS = [
@@ -15,10 +16,12 @@ const SHOWS = [
   ["union", "the elements of all values"],
   ["region-order", "the value of the first region that has one"],
 ] as const;
+const SHOWS_OF_FIELDS = SHOWS.filter(([name]) => name !== "siblings" && name !== "region-order");
 
 type FullPolicy = Extract<ResponseOf<"GET /v1/policies/{bucket}">["policy"], { show: "region-order" }>;
 /** Any policy, including one that a user has typed and no node has validated yet. */
-type Policy = { readonly show: string } & Partial<Omit<FullPolicy, "show">>;
+type Policy = { readonly show: string; readonly fields?: Fields } & Partial<Omit<FullPolicy, "show" | "fields">>;
+type Fields = Readonly<Record<string, string>>;
 type Set = Omit<ResponseOf<"GET /v1/policies">["policies"][number], "policy"> & { readonly policy: Policy | null };
 type Counts = Simulation["open"] & Partial<Simulation["past"]>;
 type Simulation = ResponseOf<"POST /v1/policies/{bucket}/simulate">;
@@ -52,8 +55,13 @@ export function Policies() {
               <td>
                 {policy && textOfShow(policy.show)}
                 {policy?.regions && `: ${policy.regions.join(", ")}`}
+                {Object.entries(policy?.fields ?? {}).map(([field, show]) => (
+                  <div key={field}>
+                    <bdi>{field}</bdi>: {textOfShow(show)}
+                  </div>
+                ))}
               </td>
-              <td>{policy?.settle ? "yes" : "no"}</td>
+              <td>{policy?.settle ? "yes" : policy?.fields ? "only these fields" : "no"}</td>
               <td>
                 {by}
                 {reason !== null && (
@@ -81,22 +89,29 @@ interface Draft {
   readonly show: string;
   readonly regions: string;
   readonly settle: boolean;
+  readonly fields: readonly FieldPolicy[];
 }
 
-const EMPTY_DRAFT: Draft = { bucket: "", prefix: "", show: "lww", regions: "", settle: false };
+const EMPTY_DRAFT: Draft = { bucket: "", prefix: "", show: "lww", regions: "", settle: false, fields: [] };
 
 /** The form's fields as they are for the stored policy, so that those that the user doesn't edit keep their values. */
 function draftOf(stored: Policy | undefined): Draft {
   if (!stored) return EMPTY_DRAFT;
-  return { ...EMPTY_DRAFT, show: stored.show, regions: stored.regions?.join(", ") ?? "", settle: !!stored.settle };
+  const { show, regions = [], settle = false, fields = {} } = stored;
+  return { ...EMPTY_DRAFT, show, regions: regions.join(", "), settle, fields: Object.entries(fields) };
 }
 
 /** @param before the policy that applies to these keys now; its consistency levels for writes and reads are kept
  *  @param inherited the policy that applies if these keys have none of their own */
-function policyOf({ show, regions, settle }: Draft, before: Policy | undefined, inherited: Policy | undefined): Policy {
+function policyOf(draft: Draft, before: Policy | undefined, inherited: Policy | undefined): Policy {
+  const { show, regions, settle, fields } = draft;
   const { w, r } = before ?? {};
   const levels = { ...(w !== undefined && { w }), ...(r !== undefined && { r }) };
-  const more = { ...(settle && show !== "siblings" && { settle }), ...levels };
+  const more = {
+    ...(settle && show !== "siblings" && { settle }),
+    ...(fields.length > 0 && { fields: Object.fromEntries(fields) }),
+    ...levels,
+  };
   if (show === REMOVE_POLICY[0]) return inherited ?? { show: "lww", ...levels };
   if (show !== "region-order") return { show, ...more };
   return { show, regions: regions.split(/[\s,]+/).filter((region) => region !== ""), ...more };
@@ -131,6 +146,7 @@ function Change({ policies, again }: { policies: readonly Set[]; again: () => vo
     }
   };
   const simulate = async (): Promise<void> => {
+    if (new Map(draft.fields).size < draft.fields.length) return setMessage("A field is named twice.");
     const { w: _, r: __, ...shown } = body;
     // The list omits a policy that was removed, but that still has a version.
     const current = await send("GET", `${path}${query}`, undefined);
@@ -149,7 +165,7 @@ function Change({ policies, again }: { policies: readonly Set[]; again: () => vo
   return (
     <form class="decision" aria-labelledby="change" onSubmit={(event) => event.preventDefault()}>
       <h2 id="change">Set a policy</h2>
-      <Fields draft={draft} canTakeBack={before !== undefined} change={(part) => setEdits({ ...edits, ...part })} />
+      <Inputs draft={draft} canTakeBack={before !== undefined} change={(part) => setEdits({ ...edits, ...part })} />
       <div class="row">
         <Field label="Reason" value={reason} onInput={setReason} />
         <button type="submit" disabled={bucket === ""} onClick={() => run(simulate)}>
@@ -166,38 +182,43 @@ function Change({ policies, again }: { policies: readonly Set[]; again: () => vo
   );
 }
 
-interface FieldsProps {
+interface InputsProps {
   readonly draft: Draft;
   readonly canTakeBack: boolean;
   readonly change: (part: Partial<Draft>) => void;
 }
 
-function Fields({ draft, canTakeBack, change }: FieldsProps) {
-  const { bucket, prefix, show, regions, settle } = draft;
+function Inputs({ draft, canTakeBack, change }: InputsProps) {
+  const { bucket, prefix, show, regions, settle, fields } = draft;
   return (
-    <div class="row">
-      <Field label="Bucket" value={bucket} onInput={(text) => change({ bucket: text })} />
-      <Field label="Key begins with" value={prefix} onInput={(text) => change({ prefix: text })} />
-      <Choice
-        label="Show"
-        value={show}
-        onInput={(name) => change({ show: name })}
-        options={canTakeBack ? [...SHOWS, REMOVE_POLICY] : SHOWS}
-      />
-      {show === "region-order" && (
-        <Field label="Regions, in order" value={regions} onInput={(text) => change({ regions: text })} />
+    <>
+      <div class="row">
+        <Field label="Bucket" value={bucket} onInput={(text) => change({ bucket: text })} />
+        <Field label="Key begins with" value={prefix} onInput={(text) => change({ prefix: text })} />
+        <Choice
+          label="Show"
+          value={show}
+          onInput={(name) => change({ show: name })}
+          options={canTakeBack ? [...SHOWS, REMOVE_POLICY] : SHOWS}
+        />
+        {show === "region-order" && (
+          <Field label="Regions, in order" value={regions} onInput={(text) => change({ regions: text })} />
+        )}
+        {show !== "siblings" && show !== REMOVE_POLICY[0] && (
+          <label class="pick">
+            <input
+              type="checkbox"
+              checked={settle}
+              onChange={(event) => change({ settle: event.currentTarget.checked })}
+            />
+            settle by itself
+          </label>
+        )}
+      </div>
+      {show !== REMOVE_POLICY[0] && (
+        <FieldPolicies fields={fields} options={SHOWS_OF_FIELDS} change={(next) => change({ fields: next })} />
       )}
-      {show !== "siblings" && show !== REMOVE_POLICY[0] && (
-        <label class="pick">
-          <input
-            type="checkbox"
-            checked={settle}
-            onChange={(event) => change({ settle: event.currentTarget.checked })}
-          />
-          settle by itself
-        </label>
-      )}
-    </div>
+    </>
   );
 }
 

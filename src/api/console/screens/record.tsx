@@ -5,6 +5,7 @@ import { keyPath, Problem, request, usePolled } from "../node.ts";
 import { Ago, pretty, Table, Terminal, Trail, Value, Waiting, Who } from "../parts.tsx";
 import { editable, isJsonType } from "../resolution.ts";
 import type { ResponseOf } from "../response-types.ts";
+import { FieldNames } from "./field-policies.tsx";
 import { Undo } from "./settled.tsx";
 
 type Explained = ResponseOf<"GET /v1/explain/{bucket}/{key}">;
@@ -25,7 +26,13 @@ export function Record({ bucket, recordKey }: { bucket: string; recordKey: strin
         <p>{deletion ? <Deleted {...deletion} /> : `${data.node} knows nothing of this record.`}</p>
       ) : (
         <p>
-          A {type}. {dots.length > 1 && `Policy ${policy.name} decides which value wins. `}
+          A {type}.{" "}
+          {dots.length > 1 && (
+            <>
+              Policy {policy.name}
+              <FieldNames fields={policy.fields} /> decides which value wins.{" "}
+            </>
+          )}
           {conflict !== null && <a href={hrefOf("conflicts", conflict)}>It is in conflict: settle it</a>}
         </p>
       )}

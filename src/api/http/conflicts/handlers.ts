@@ -1,4 +1,3 @@
-import { policySchema } from "../../../core/metadata/schemas.ts";
 import {
   type Context,
   check,
@@ -26,7 +25,7 @@ import { eventStream } from "../handler/sse.ts";
 import { refuseConditions, refuseIdempotencyKey, writeHeaders } from "../records/writes.ts";
 import { contextOf, lastingContextOf, writeContextOf } from "../request/context.ts";
 import { keyOf } from "../request/target.ts";
-import { placeOf } from "./policies.ts";
+import { placeOf, policyFrom } from "./policies.ts";
 
 // The HTTP handlers that list, explain, resolve and undo conflicts, on top of `db.conflicts`.
 
@@ -69,6 +68,11 @@ export function listConflicts(api: Api, call: HttpRequest): Promise<Response> {
 export function summarizeConflicts(api: Api, call: HttpRequest): Promise<Response> {
   queryOf(call, []);
   return readMany(api, call, undefined, () => api.db.conflicts.summary(contextOf(call)));
+}
+
+export function summarizeFields(api: Api, call: HttpRequest): Promise<Response> {
+  const filter = queryFrom(queryOf(call, ["bucket", "prefix"]));
+  return readMany(api, call, filter.bucket, () => api.db.conflicts.summaryByField(contextOf(call), filter));
 }
 
 export function watchConflicts(api: Api, call: HttpRequest): Response {
@@ -124,7 +128,7 @@ export async function undoResolution(api: Api, call: HttpRequest, id: string): P
 export async function simulatePolicy(api: Api, call: HttpRequest, name: string): Promise<Response> {
   const place = placeOf(call, name, ["limit"]);
   const limit = integerOf(parseQuery(call.search), "limit", { min: 0, max: 1_000, otherwise: 20 });
-  const policy = check(policySchema, await readSmallJson(call), "bad-policy");
+  const policy = policyFrom(await readSmallJson(call));
   const differences = api.db.conflicts.simulate(contextOf(call), { place, policy });
   // Take the first step before responding: a refusal is thrown there, while it can still set the status.
   let next = await differences.next();

@@ -27,6 +27,16 @@ export function placeOf(call: HttpRequest, bucket: string, others: readonly stri
   return check(placeSchema, { bucket, ...(prefix !== undefined && { prefix }) }, "bad-bucket");
 }
 
+/** Reads a policy from a request. Throws InputError `bad-policy`. */
+export function policyFrom(json: unknown): Policy {
+  const { fields, ...policy } = check(policySchema, json, "bad-policy");
+  if (!fields) return policy;
+  // The schema would skip this name without an error.
+  if (Object.hasOwn((json as { fields: object }).fields, "__proto__"))
+    throw new InputError("bad-policy", "fields: a field called __proto__ can't have a policy of its own");
+  return Object.keys(fields).length === 0 ? policy : { ...policy, fields };
+}
+
 /** `GET /v1/policies`: the policies of buckets and prefixes, as this node knows them. */
 export function listPolicies(api: Api, call: HttpRequest): Response {
   checkParameters(parseQuery(call.search), []);
@@ -69,14 +79,17 @@ export async function putPolicy(api: Api, call: HttpRequest, name: string): Prom
   const place = placeOf(call, name, ["timeoutMs"]);
   return set(api, call, async () => ({
     ...place,
-    policy: check(policySchema, await readSmallJson(call), "bad-policy"),
+    policy: policyFrom(await readSmallJson(call)),
   }));
 }
 
 /** `PUT /cluster/conflicts/policies`: sets a policy too, but the body also names the bucket. */
 export async function putPolicyOfCluster(api: Api, call: HttpRequest): Promise<Response> {
   checkParameters(parseQuery(call.search), ["timeoutMs"]);
-  return set(api, call, async () => check(setPolicySchema, await readSmallJson(call), "bad-policy"));
+  return set(api, call, async () => {
+    const body = await readSmallJson(call);
+    return { ...check(setPolicySchema, body, "bad-policy"), policy: policyFrom((body as { policy: unknown }).policy) };
+  });
 }
 
 async function set(

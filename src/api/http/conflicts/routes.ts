@@ -10,6 +10,7 @@ import {
   resolveConflicts,
   SELECTING,
   summarizeConflicts,
+  summarizeFields,
   undoResolution,
   watchConflicts,
 } from "./handlers.ts";
@@ -18,10 +19,40 @@ const JSON_BODY = "application/json";
 
 /** The routes that read and resolve conflicts. Each also exists under /cluster, because operators know such paths from other systems. */
 export function conflictRoutes(api: Api): Route[] {
-  const at = (path: string): Route[] => [...readRoutes(api, path), ...resolveRoutes(api, path)];
+  const at = (path: string): Route[] => [
+    ...summaryRoutes(api, path),
+    ...readRoutes(api, path),
+    ...resolveRoutes(api, path),
+  ];
   return [
     ...at("/v1/conflicts"),
     ...at("/cluster/conflicts").map((route) => ({ ...route, id: `${route.id}OfCluster` })),
+  ];
+}
+
+function summaryRoutes(api: Api, path: string): Route[] {
+  return [
+    {
+      method: "get",
+      path: `${path}/summary`,
+      id: "summarizeConflicts",
+      right: "read keys",
+      response: "conflicts.conflictSummary",
+      summary: "Counts the open conflicts",
+      answers: { 200: "open, by bucket, and by the regions that their values were written in" },
+      handle: (call) => summarizeConflicts(api, call),
+    },
+    {
+      method: "get",
+      path: `${path}/summary/fields`,
+      id: "summarizeConflictFields",
+      right: "read keys",
+      response: "conflicts.fieldSummary",
+      summary: "Counts the open conflicts by key prefix and field. This reads each record that is in conflict",
+      query: ["bucket", "prefix"],
+      answers: { 200: "the groups, the largest one first" },
+      handle: (call) => summarizeFields(api, call),
+    },
   ];
 }
 
@@ -37,16 +68,6 @@ function readRoutes(api: Api, path: string): Route[] {
       query: SELECTING,
       answers: { 200: "a page of conflicts; continue with `cursor`" },
       handle: (call) => listConflicts(api, call),
-    },
-    {
-      method: "get",
-      path: `${path}/summary`,
-      id: "summarizeConflicts",
-      right: "read keys",
-      response: "conflicts.conflictSummary",
-      summary: "Counts the open conflicts",
-      answers: { 200: "open, by bucket, and by the regions that their values were written in" },
-      handle: (call) => summarizeConflicts(api, call),
     },
     {
       method: "get",

@@ -65,6 +65,26 @@ export const conflictSummary = z
   })
   .openapi("ConflictSummary");
 
+export const fieldSummary = z
+  .object({
+    ...incomplete,
+    complete: z.boolean().openapi({ description: "True if the groups count all open conflicts of the selected keys." }),
+    groups: z.array(
+      z.object({
+        bucket: z.string(),
+        prefix: z.string().openapi({ description: "The key up to and including its first `/`; empty if it has none." }),
+        field: z.string().nullable().openapi({
+          description: "A top-level field of a map. Null for conflicts of the record as a whole.",
+        }),
+        open: count.openapi({ description: "How many records have a conflict at or below the field." }),
+        oldest: time.openapi({
+          description: "Since when the oldest of these records has had a conflict in any field.",
+        }),
+      }),
+    ),
+  })
+  .openapi("ConflictFieldSummary");
+
 const written = {
   path: path.optional(),
   type,

@@ -158,6 +158,7 @@ export const RECORDS: Rows = {
   history: HARMLESS,
   explain: HARMLESS,
   "conflicts ls": { removes: "nothing", does: { "a home is missing": withoutHome("conflicts ls") } },
+  "conflicts summary": { removes: "nothing", does: { "a home is missing": withoutHome("conflicts summary") } },
   "conflicts show": HARMLESS,
   "conflicts undo": NAMED,
   "conflicts resolve": {
