@@ -105,6 +105,8 @@ export interface NodeExtras {
   readonly levelKnown?: number;
   /** Reads the settings again from the file and the environment, and checks them. */
   readonly reread?: () => Values;
+  /** For a node that only reads a backup: no policy resolves the conflicts of its data without a home. */
+  readonly keepsConflicts?: boolean;
 }
 
 /** Opens the replica of the data without a home, and the port at which peers reach it. */
@@ -160,7 +162,7 @@ export async function startNode(config: Config, outerEnv: Env, extras: NodeExtra
       addresses: () => reached(),
       hasShards: () => !served.placement.shards.isEmpty,
     });
-    startResolver(policies, plane, replica, env, closers);
+    followPolicies({ policies, plane, replica, env }, extras, closers);
     const below = { config, env, extras, replica, plane, bucketKeys, memberList, gossip: () => gossip };
     const served: Served = openServed({ ...below, chunks, policies, memoryBudget, reach, store, fail }, closers);
     const { placement } = served;
@@ -310,10 +312,14 @@ interface ServedParts
 }
 
 /** Connects the policies to the control plane's state, and resolves the conflicts that they can decide. */
-function startResolver(policies: Policies, plane: ControlPlane, replica: Replica, env: Env, closers: Closer[]): void {
+function followPolicies(
+  { policies, plane, replica, env }: { policies: Policies; plane: ControlPlane; replica: Replica; env: Env },
+  { keepsConflicts }: NodeExtras,
+  closers: Closer[],
+): void {
   policies.agreed = () => plane.state;
-  const resolver = new ConflictResolver({ replica, policies, env });
-  closers.push(async () => resolver.stop());
+  const resolver = keepsConflicts ? null : new ConflictResolver({ replica, policies, env });
+  closers.push(async () => resolver?.stop());
   closers.push(() => plane.stop());
 }
 

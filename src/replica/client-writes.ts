@@ -1,4 +1,5 @@
 import { type Add, type Dot, dotKey, lastSeq, namesSomething, type Row } from "../../crdt/index.ts";
+import { settlesSome } from "../core/conflicts/policy.ts";
 import { present } from "../kernel/assert.ts";
 import type { ActorId } from "../kernel/ids.ts";
 import { type ClientWrite, type Program, type ProgramRows, RefusedItem, type WriteResult } from "./api.ts";
@@ -39,7 +40,7 @@ export class ClientWrites {
   }
 
   readonly #mayMissResolution = ({ bucket, key, seen, settles }: ClientWrite): boolean =>
-    seen !== "blind" && !settles && this.#options.policies.of(bucket, key).settles;
+    seen !== "blind" && !settles && settlesSome(this.#options.policies.of(bucket, key));
 
   async #write(sent: readonly ClientWrite[], isAtomic: boolean): Promise<Results> {
     const { escrow, pipeline, ofNode, store } = this.#parts;

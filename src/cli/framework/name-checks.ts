@@ -46,6 +46,7 @@ const COMMANDS_BY_TIME: Readonly<Record<When, readonly string[]>> = {
     "schema try",
     "schema invalid",
     "conflicts ls",
+    "conflicts summary",
     "conflicts resolve",
   ],
   "on-failure": [

@@ -23,15 +23,13 @@ export async function withLivePolicies<P extends Plan>(
   const live = listed.policies.flatMap(({ bucket: name, prefix, policy, version }): BucketPolicy[] => {
     if (name !== bucket || !policy) return [];
     const place = { bucket, ...(prefix !== undefined && { prefix }) };
-    return [
-      { ...place, policy: withoutResolution(policy), version, by: "restore", reason: null, atMs: 0, history: [] },
-    ];
+    return [{ ...place, policy: withoutLevels(policy), version, by: "restore", reason: null, atMs: 0, history: [] }];
   });
   const policies = new Map(live.map((policy) => [placeOfPolicy(policy), policy]));
   return plans.map((plan) => ({ ...plan, state: { ...plan.state, policies } }));
 }
 
-/** Keeps only the choice of the winner, because the temporary node that reads the backup must not resolve conflicts. */
-function withoutResolution(policy: ResponseOf<"GET /v1/policies/{bucket}">["policy"]): Policy {
-  return policy.show === "region-order" ? { show: policy.show, regions: [...policy.regions] } : { show: policy.show };
+/** The temporary node that reads the backup has no peers with which it could meet a consistency level. */
+function withoutLevels({ w: _, r: __, ...policy }: ResponseOf<"GET /v1/policies/{bucket}">["policy"]): Policy {
+  return policy.show === "region-order" ? { ...policy, regions: [...policy.regions] } : policy;
 }

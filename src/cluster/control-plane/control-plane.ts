@@ -378,7 +378,14 @@ export class ControlPlane implements PlaneApi {
    *  the command may or may not have been applied, and with InputError if the command is invalid. */
   async propose(proposal: CommandRequest, timeoutMs: number): Promise<Result> {
     const { env } = this.#options;
-    const bytes = encodeCommand(commandOf(proposal, this.state?.version ?? 0, env));
+    const command = commandOf(proposal, this.state?.version ?? 0, env);
+    const bytes = encodeCommand(command);
+    // A member of the previous release stops at a log entry of a level that it doesn't know, even if the others refuse it.
+    if (this.state && command.level > this.state.featureLevel) {
+      await this.#refresh(timeoutMs);
+      const result = this.#machine.preview(command);
+      if (!result.ok) return result;
+    }
     return retryProposal(
       env,
       timeoutMs,

@@ -1,7 +1,7 @@
 import type { DotKey, Op, Row } from "../../../crdt/index.ts";
 import { samePath, startsWith } from "../../../crdt/index.ts";
 import { conflictsOf } from "../../core/conflicts/conflict.ts";
-import { hiddenIn } from "../../core/conflicts/hidden-values.ts";
+import { hiddenIn, showsAllValues } from "../../core/conflicts/hidden-values.ts";
 import type { Policy } from "../../core/conflicts/policy.ts";
 import { project, type Shown } from "../../core/conflicts/projection.ts";
 import { InputError } from "../../kernel/assert.ts";
@@ -21,19 +21,15 @@ export function mergePatchOps(row: Row, patch: unknown, policy: Policy, opsMax: 
   if ((shown === null || shown.type === "map") && isObject(patch) && countFields(shown?.fields, patch) > opsMax)
     throw new InputError("too-many-ops", `a patch changes at most ${opsMax} fields`);
   const ops = opsOf(shown, patch, merges);
-  // A read under the policy `siblings` shows all values of a field.
-  const assignments = policy.name === "siblings" ? [] : ops.filter((op) => op.path.length > 0 && "slot" in op);
+  const conflicts = conflictsOf(row, policy);
+  const assignments = showsAllValues(conflicts, policy) ? [] : ops.filter((op) => op.path.length > 0 && "slot" in op);
   const isChanged = (path: readonly string[]): boolean =>
     merges.some((at) => samePath(at, path)) || assignments.some((op) => startsWith(path, op.path));
   return {
     ops,
     merges,
     hasOwnValues: (shown !== null && shown.type !== "map") || !isFlat(patch),
-    unseen: new Set(
-      conflictsOf(row, policy)
-        .filter(({ path }) => isChanged(path))
-        .flatMap((conflict) => hiddenIn(conflict, policy)),
-    ),
+    unseen: new Set(conflicts.filter(({ path }) => isChanged(path)).flatMap((conflict) => hiddenIn(conflict, policy))),
   };
 }
 

@@ -2,7 +2,7 @@ import type { Cell, Dot, DotKey, Row, Stamp } from "../../../crdt/index.ts";
 import { dotKey, register } from "../../../crdt/index.ts";
 import type { Conflict } from "../../core/conflicts/conflict.ts";
 import { isDelete } from "../../core/conflicts/deleted-records.ts";
-import { LWW } from "../../core/conflicts/policy.ts";
+import { isLeftToUsers, LWW } from "../../core/conflicts/policy.ts";
 import { cellsOf, nameOfType, placeOf, projectSlot } from "../../core/conflicts/projection.ts";
 import { nodeOfActor } from "../../kernel/ids.ts";
 import type { RowKey } from "../../storage/store.ts";
@@ -73,12 +73,14 @@ export function conflictView(
   replaced?: Replaced,
 ): { readonly [name: string]: View | undefined } {
   const { path, kind, types, shown, contested } = conflict;
-  const winner = (view.needsPerson && kind !== "deleted") || shown === null ? null : dotKey(shown.dot);
+  const winner =
+    (isLeftToUsers(view.policy, conflict) && kind !== "deleted") || shown === null ? null : dotKey(shown.dot);
   return { path, kind, types, shown: winner, contested, siblings: siblingViews(local, conflict, view, replaced) };
 }
 
 export function policyView({ policy }: Pick<RecordView, "policy">): View {
-  return { name: policy.name, version: policy.version };
+  const fields = new Map(policy.fields.entries().map(([field, { name }]) => [field, name]));
+  return { name: policy.name, version: policy.version, fields: fields.size > 0 ? fields : undefined };
 }
 
 /** The response to `?view=record`. */

@@ -1,6 +1,6 @@
 import type { Dot, DotKey, IdempotencyKey, Part, Row, VersionVector } from "../../../crdt/index.ts";
 import { decodeRow, dotKey, EMPTY_ROW, isDocument } from "../../../crdt/index.ts";
-import type { Policies } from "../../core/conflicts/policy.ts";
+import { mergesSomeJson, type Policies } from "../../core/conflicts/policy.ts";
 import { toHex } from "../../kernel/bytes.ts";
 import type { RowKey } from "../../storage/store.ts";
 import type { ExpiryFilter } from "../expiry/expiry-filter.ts";
@@ -65,7 +65,7 @@ export class BucketTransfer {
         if (record.parts.length > 0) writes.push(writeOf(at, attempt, plan));
         continue;
       }
-      const tracesAll = this.#options.policies.of(bucket, record.key).name === "json-merge";
+      const tracesAll = mergesSomeJson(this.#options.policies.of(bucket, record.key));
       const from = { ...sourceOf(record, [], ended), tracesAll };
       const parts = await this.#partsFor(at, record);
       const plan: Plan = (row, next) => planInstead({ row, parts, next }, valuesToCarry(from, next.actor));

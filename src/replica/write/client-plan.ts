@@ -15,6 +15,7 @@ import {
 } from "../../../crdt/index.ts";
 import { withPatchTraces, withTraces, writerOf } from "../../core/conflicts/field-provenance.ts";
 import { asReadPlainly } from "../../core/conflicts/hidden-values.ts";
+import { mergesJsonAt, mergesSomeJson } from "../../core/conflicts/policy.ts";
 import { dotsOfSeenShares } from "../escrow/moved-shares.ts";
 import { opsWithOpening } from "../escrow/new-stock.ts";
 import { alikeOf } from "../idempotency/deduplication.ts";
@@ -128,8 +129,10 @@ function planOf(
   const whole = completed(request, { shown, partition: place.partition, here });
   const plan = planExactly({ request: whole, stored: row, shown, next }, ops, seen, planWith);
   const traced = request.patched ? { ...plan, adds: withPatchTraces(shown(), plan, request.patched) } : plan;
-  if (policies.of(request.bucket, request.key).name !== "json-merge") return traced;
-  return { ...plan, adds: withTraces(shown(), traced, writerOf(request, next, plan.removes)) };
+  const policy = policies.of(request.bucket, request.key);
+  if (!mergesSomeJson(policy)) return traced;
+  const writer = writerOf(request, next, plan.removes);
+  return { ...plan, adds: withTraces(shown(), traced, writer, (path) => mergesJsonAt(policy, path)) };
 }
 
 function refusingTooManyLifetimes<T>(plan: () => T): T {

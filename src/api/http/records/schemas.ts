@@ -16,7 +16,11 @@ export const conflictIdOrNull = z
   .string()
   .nullable()
   .openapi({ description: "The id of the record's conflict, if there is one." });
-export const policy = z.object({ name: z.string(), version: z.int() });
+export const policy = z.object({
+  name: z.string(),
+  version: z.int(),
+  fields: z.record(z.string(), z.string()).optional().openapi({ description: "The policies of single fields." }),
+});
 
 export const dot = z
   .object({

@@ -6,7 +6,11 @@ import type { Address, Env, HttpHandler, Network } from "../../../runtime/env/en
 // An in-process node without a network, through which restored data is read with the ordinary API.
 
 /** Starts a node on an Env. */
-export type StartNode = (config: Config, env: Env) => Promise<{ stop(): Promise<void> }>;
+export type StartNode = (
+  config: Config,
+  env: Env,
+  extras: { readonly keepsConflicts: true },
+) => Promise<{ stop(): Promise<void> }>;
 
 export interface PrivateNode {
   /** Sends a request to the node's API. @param path begins with a slash */
@@ -23,7 +27,7 @@ export async function startPrivately(config: Config, env: Env, start: StartNode)
   const network = withoutSockets((handler) => {
     api = handler;
   });
-  const node = await start(config, { ...env, network });
+  const node = await start(config, { ...env, network }, { keepsConflicts: true });
   const send = async (path: string, request: RequestInit = {}): Promise<Response> =>
     present(api, "a node that has started serves clients")(new Request(`http://localhost${path}`, request));
   const untilMs = env.clock.monotonicMs() + READY_MS;

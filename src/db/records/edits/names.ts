@@ -10,6 +10,7 @@ import {
 } from "../../../../crdt/index.ts";
 import { provenanceOf } from "../../../core/conflicts/field-provenance.ts";
 import type { Replaced } from "../../../core/conflicts/offline-timestamps.ts";
+import { mergesJsonAt } from "../../../core/conflicts/policy.ts";
 import { InputError } from "../../../kernel/assert.ts";
 import { fromBase64Url, fromUtf8, toBase64Url, utf8, Writer } from "../../../kernel/bytes.ts";
 import { isJsonType } from "../../../kernel/content-types.ts";
@@ -75,7 +76,7 @@ export class RecordNames {
   #hasProvenance(cells: readonly Cell[]): boolean {
     const { policies } = this.#local;
     return (
-      policies.of(this.#key.bucket, this.#key.key).name === "json-merge" &&
+      mergesJsonAt(policies.of(this.#key.bucket, this.#key.key), cells[0]?.path ?? []) &&
       this.#provenanceChars < PROVENANCE_CHARS_MAX &&
       cells.some(mayBeObject)
     );

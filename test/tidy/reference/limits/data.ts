@@ -20,6 +20,8 @@ import * as metadataSchemas from "../../../../src/core/metadata/schemas.ts";
 import * as homeFeeds from "../../../../src/db/changes/home-feeds.ts";
 import * as mergedFeed from "../../../../src/db/changes/merged-feed.ts";
 import * as readers from "../../../../src/db/changes/readers.ts";
+import * as fieldCounts from "../../../../src/db/conflicts/field-counts.ts";
+import * as conflictListing from "../../../../src/db/conflicts/listing.ts";
 import * as levels from "../../../../src/db/consistency/levels.ts";
 import * as readiness from "../../../../src/db/consistency/readiness.ts";
 import * as consistencySession from "../../../../src/db/consistency/session.ts";
@@ -251,6 +253,8 @@ snapshots, it is the records of one leaf, of which a replica has 65,536.`,
       ["buckets that `declared-buckets-only --create` creates", count(metadataCommands.CREATED_AT_ONCE)],
       ["unique prefixes, per bucket", count(metadataSchemas.MAX.prefixes)],
       ["interrupted creations of one unique key whose retries learn that they have lost", count(awards.LOSERS_MAX)],
+      ["records that a summary by field reads, per shard", count(fieldCounts.RECORDS_MAX)],
+      ["groups in a summary of conflicts", count(conflictListing.GROUPS_MAX)],
       ["previous policies kept", count(metadataSchemas.MAX.policyHistory)],
       [
         "what `json-merge` compares in one value",
