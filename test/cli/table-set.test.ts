@@ -1,4 +1,5 @@
 import { expect, test } from "vitest";
+import { present } from "../../src/kernel/assert.ts";
 import { seededRng } from "../../src/kernel/rng.ts";
 import { newestState } from "../sim/homes.ts";
 import { SimTables } from "../sim/tables.ts";
@@ -125,4 +126,22 @@ test("table set refuses a column whose field no record can have", async () => {
   await setSchema(operator, "shop/find/", { properties: { tags: { type: "array" } } });
   const ofSets = await run("--prefix find/ --column tags:text --column all:json=tags --column by:text");
   expect(ofSets.err.match(/column \w+ will be null/g)).toEqual(["column tags will be null"]);
+});
+
+test("a column from a segment of the key has its values, and stays when other options change", async () => {
+  const files = Object.assign(new SimTables(seededRng(1), async () => []), { isOver: true });
+  const operator = await Operator.start({ tables: () => files });
+  await operator.must("table set tickets --column tenant:text@2 --column id:integer@3");
+  await operator.must("table set tickets --index tenant,id");
+  for (const key of ["ticket", "ticket/007/008", "ticket/acme/7/x", "ticket/acme/new"])
+    await operator.must(`kv put tickets ${key} 1`);
+  const table = present(newestState(operator.cluster).tables.get("tickets"), "it was declared");
+  await operator.cluster.kernel.run(() => operator.cluster.kernel.sleep(1_000));
+  expect(files.rowsOf(table).map(({ values }) => values)).toEqual([
+    [null, null],
+    ["007", 8],
+    ["acme", 7],
+    ["acme", null],
+  ]);
+  expect(JSON.stringify(await operator.must("table show tickets"))).toContain("segment 2 of the key");
 });

@@ -6,6 +6,7 @@ import type { TypedColumn } from "../framework/schema-fields.ts";
 // defaults that stay. Pure.
 
 export interface Column extends TypedColumn {
+  readonly segment?: number;
   readonly default?: unknown;
 }
 
@@ -36,7 +37,7 @@ function defaultFrom(option: string): [name: string, value: unknown] {
 
 /** Gives each column the default that was named for it, or else the one that it has now. */
 export function withDefaults(
-  columns: readonly TypedColumn[],
+  columns: readonly Column[],
   named: ReadonlyMap<string, unknown>,
   current: readonly Column[],
 ): Column[] {

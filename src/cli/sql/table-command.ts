@@ -6,7 +6,7 @@ import { collect, conditionFor, ifReadable, retryOnMismatch, unreadable } from "
 import { formatCount } from "../output/format.ts";
 import type { Output } from "../output/output.ts";
 import { writeHeaders } from "../records/write-options.ts";
-import { declarationOf, keysOf, namesEverything, type TableOptions } from "./table-declaration.ts";
+import { declarationOf, keysOf, namesEverything, type TableOptions, valueColumns } from "./table-declaration.ts";
 
 type Table = ResponseOf<"GET /v1/tables/{id}">;
 
@@ -37,7 +37,7 @@ function setCommand(): Command {
     .option("--prefix <text>", "only keys that begin with this text")
     .option(
       "--column <name:type=path>",
-      "a column. The type is text, integer, real, boolean or json; it is required unless the schema or the stored table has one. The path leads through fields of the value, such as address.city; the default is the column's name, and an empty path means the whole value. Repeat this for each column",
+      "a column. The type is text, integer, real, boolean or json; it is required unless the schema or the stored table has one. The path leads through fields of the value, such as address.city; the default is the column's name, and an empty path means the whole value. name:type@2 takes the second segment of the key instead. Repeat this for each column",
       collect,
     )
     .option(
@@ -59,6 +59,7 @@ function setCommand(): Command {
       "table set cities --column name:text --column country:text --column lat:real --column lng:real --index country,name",
     ],
     ["from inside the value", "table set orders --column city:text=address.city --column total:integer"],
+    ["from keys such as ticket/acme/7", "table set tickets --column tenant:text@2 --column id:integer@3"],
     ["with 0 where a record has no total", "table set orders --column total:integer --default total=0"],
   );
 }
@@ -80,7 +81,7 @@ async function setTable(command: Command, table: string, { reason, ...options }:
       ...conditionFor(stored?.version ?? null, undefined, isComplete),
     };
     const response = await client.json("PUT", pathOf(table), declaration, { headers });
-    for (const warning of nullColumns(schema, declaration.columns)) out.note(warning);
+    for (const warning of nullColumns(schema, valueColumns(declaration.columns))) out.note(warning);
     out.result(response, () =>
       out.line(
         `table ${table} shows the records of ${keys.bucket} (version ${response.version}); it is being built now`,
@@ -144,8 +145,8 @@ function showTable(out: Output, table: Table): void {
     ["conflict", "boolean", "true if the record has a conflict"],
     ["expires", "integer", "when the record expires, in ms since 1970"],
   ];
-  const columns = table.columns.map(({ name, type, path, default: value }) => {
-    const from = path.join(".") || "the whole value";
+  const columns = table.columns.map(({ name, type, path, segment, default: value }) => {
+    const from = segment === undefined ? path.join(".") || "the whole value" : `segment ${segment} of the key`;
     return [name, type, value === undefined ? from : `${from} (default: ${JSON.stringify(value)})`];
   });
   out.table(["column", "type", "from"], [...builtIn.slice(0, 1), ...columns, ...builtIn.slice(1)]);

@@ -45,8 +45,8 @@ export function declarationOf(
   const ofBucket = stored?.bucket === keys.bucket ? before : [];
   const columns = options.column
     ? listOf("--column", options.column).map((text) => columnFrom(text, ofBucket, schema))
-    : before.map(({ name, type, path }) => ({ name, type, path }));
-  mustHaveValues(columns, ofBucket, schema);
+    : before.map(({ default: _, ...column }) => column);
+  mustHaveValues(valueColumns(columns), valueColumns(ofBucket), schema);
   const named = (options.default ?? []).filter((text) => text !== NONE);
   const indexes = options.index ? listOf("--index", options.index).map((index) => index.split(",")) : storedIndexes;
   const removed = before.filter((old) => !columns.some(({ name }) => name === old.name));
@@ -60,17 +60,34 @@ export function declarationOf(
   return { ...keys, columns: withDefaults(columns, defaultsFrom(named, columns), kept), indexes };
 }
 
-function columnFrom(text: string, stored: readonly TypedColumn[], schema: KeysSchema): TypedColumn {
+/** The columns that come from the value of a record, and not from its key. A schema describes only these. */
+export function valueColumns(columns: readonly Column[]): Column[] {
+  return columns.filter(({ segment }) => segment === undefined);
+}
+
+function columnFrom(text: string, stored: readonly Column[], schema: KeysSchema): Column {
+  if (/^[^=]*@/.test(text)) return segmentColumnFrom(text, stored);
   const [, name = "", given, dotted] = /^([^:=]+)(?::([^=]*))?(?:=(.*))?$/s.exec(text) ?? [];
   if (name === "")
     throw new CliError(EXIT.usage, `${JSON.stringify(text)} is not a valid column: write name:type or name:type=path`);
   const path = dotted === undefined ? [name] : dotted === "" ? [] : dotted.split(".");
-  const type = given ?? knownType({ name, path }, stored, schema);
+  const type = given ?? knownType({ name, path }, valueColumns(stored), schema);
   if (type !== undefined) return { name, type, path };
   const example = `--column ${name}:TYPE${dotted === undefined ? "" : `=${dotted}`}`;
   throw new CliError(
     EXIT.usage,
     `column ${name} needs a type, because no schema or stored table gives it one: write ${example}, with ${COLUMN_TYPES}`,
+  );
+}
+
+function segmentColumnFrom(text: string, stored: readonly Column[]): Column {
+  const [, name, given, digits] = /^([^:@]+)(?::([^@]*))?@(\d{1,3})$/.exec(text) ?? [];
+  const segment = Number(digits);
+  const type = given ?? stored.find((column) => column.name === name && column.segment === segment)?.type;
+  if (name !== undefined && type !== undefined) return { name, type, path: [], segment };
+  throw new CliError(
+    EXIT.usage,
+    `${JSON.stringify(text)} is not a valid column: for a segment of the key, write name:type@number, such as tenant:text@2`,
   );
 }
 

@@ -1,4 +1,5 @@
 import { utf8Length } from "../../kernel/bytes.ts";
+import { hasFeature } from "../../kernel/features.ts";
 import type { CommandOf } from "./commands.ts";
 import { hasDerivedKey, isEncrypted } from "./default-key.ts";
 import { setDefaultKey } from "./default-key-commands.ts";
@@ -9,7 +10,7 @@ import { hadRule } from "./old-levels.ts";
 import { refuse, type Slug } from "./refusals.ts";
 import { type BucketPolicy, MANY_BYTES_MAX, MANY_MAX, MAX, type SetPolicy } from "./schemas.ts";
 import { type ControlState, placeOfPolicy, sorted } from "./state.ts";
-import { TABLES_MAX } from "./tables.ts";
+import { FEW_TABLES_MAX, TABLES_MAX } from "./tables.ts";
 import { setText } from "./text-commands.ts";
 
 // Commands that change settings: of buckets, placement, autopilot and keys. The functions work like those of member-commands.ts.
@@ -103,7 +104,22 @@ function setTable(state: ControlState, command: CommandOf<"set-table">, version:
     const why = hasDerivedKey(state, declaration.bucket) ? ", like all new buckets" : "";
     refuse("bucket-encrypted", `bucket ${declaration.bucket} is encrypted${why}, so it can't have a table`);
   }
-  return { ...state, tables: put(state.tables, table, { table, version, declaration }, TABLES_MAX, "tables") };
+  const tables = put(state.tables, table, { table, version, declaration }, TABLES_MAX, "tables");
+  if (tables.size > FEW_TABLES_MAX) checkManyTables(state, tables);
+  return { ...state, tables };
+}
+
+function checkManyTables(state: ControlState, tables: ControlState["tables"]): void {
+  if (!hasFeature(state, "manyTables"))
+    refuse(
+      "table-full",
+      `there are at most ${FEW_TABLES_MAX} tables at this feature level: remove one first, or run starling upgrade finalize`,
+    );
+  if (jsonBytesOf(tables) > MANY_BYTES_MAX)
+    refuse(
+      "table-full",
+      `the declarations of all tables take at most ${MANY_BYTES_MAX / 2 ** 20} MiB: remove one first`,
+    );
 }
 
 export const SETTING_COMMANDS = {

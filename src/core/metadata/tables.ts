@@ -3,7 +3,9 @@ import { bucketName, count, keyPrefix, MAX, text } from "./schemas.ts";
 
 // The declarations of tables, which expose a bucket's records as rows for SQL (src/db/sql).
 
-export const TABLES_MAX = 32;
+export const TABLES_MAX = 256;
+/** More tables than this need the feature `manyTables`, and their declarations may take at most MANY_BYTES_MAX together. */
+export const FEW_TABLES_MAX = 32;
 export const COLUMNS_MAX = 32;
 const DEPTH_MAX = 4;
 export const INDEXES_MAX = 8;
@@ -28,7 +30,12 @@ const columnFields = z.strictObject({
    *  value. */
   path: z.array(text(128).min(1)).max(DEPTH_MAX),
   /** The column has this segment of the key, counted from 1, instead of a value of the record. Its path is empty. */
-  segment: z.int().min(1).max(MAX.segment).exactOptional(),
+  segment: z
+    .int()
+    .min(1)
+    .max(MAX.segment)
+    .exactOptional()
+    .describe("Takes the value from this segment of the key, counted from 1. Segments are separated by `/`."),
 });
 
 export const columnSchema = columnFields.extend({
@@ -45,7 +52,9 @@ export type Column = z.infer<typeof columnSchema>;
 const columnRequestSchema = columnFields.extend({
   default: z.unknown().exactOptional().describe("The column's value if a record has nothing at the path."),
 });
-type ColumnRequest = z.infer<typeof columnRequestSchema>;
+/** A client may leave out the path of a column that has a segment. */
+const columnInputSchema = columnRequestSchema.extend({ path: columnFields.shape.path.exactOptional() });
+type ColumnInput = z.infer<typeof columnInputSchema>;
 
 const tableFields = z.strictObject({
   bucket: bucketName,
@@ -58,18 +67,21 @@ const tableFields = z.strictObject({
 /** The members of a declaration as clients read it. */
 export const TABLE_SHAPE = tableFields.shape;
 type TableRequest = z.infer<typeof tableFields>;
+type TableInput = Omit<TableRequest, "columns"> & { readonly columns: readonly ColumnInput[] };
 
-function checkTable({ columns, indexes }: TableRequest, context: z.RefinementCtx): void {
+function checkTable({ columns, indexes }: TableInput, context: z.RefinementCtx): void {
   const refuse = (path: (string | number)[], message: string): void =>
     context.addIssue({ code: "custom", path, message });
   const names = new Set<string>(OWN_COLUMNS);
   for (const [i, column] of columns.entries()) {
     if (names.has(column.name)) refuse(["columns", i, "name"], `there is a column ${column.name} already`);
     names.add(column.name);
-    const problem = problemOfDefault(column);
+    const [member, why] = problemOfSource(column) ?? [];
+    if (member) refuse(["columns", i, member], `column ${column.name} ${why}`);
+    const problem = member ? null : problemOfDefault(column);
     if (problem !== null) refuse(["columns", i, "default"], `the default of column ${column.name} ${problem}`);
   }
-  if (columns.flatMap(({ path }) => path).join("").length > PATH_CHARS_MAX)
+  if (columns.flatMap(({ path = [] }) => path).join("").length > PATH_CHARS_MAX)
     refuse(["columns"], `all paths together may have at most ${PATH_CHARS_MAX} characters`);
   if (
     columns.map((column) => (isJson(column.default) ? JSON.stringify(column.default) : "")).join("").length >
@@ -80,6 +92,16 @@ function checkTable({ columns, indexes }: TableRequest, context: z.RefinementCtx
     for (const name of index) if (!names.has(name)) refuse(["indexes", i], `there is no column ${name}`);
 }
 
+/** Checks that a column has its value either from a path or from a segment of the key. */
+function problemOfSource({ type, path, segment, default: value }: ColumnInput): [member: string, why: string] | null {
+  if (segment === undefined) return path ? null : ["path", "needs a path into the value, or a segment of the key"];
+  if (path?.length) return ["path", "has a segment of the key, so it can't have a path, too"];
+  if (value !== undefined) return ["default", "has a segment of the key, so it can't have a default"];
+  return type === "text" || type === "integer"
+    ? null
+    : ["type", "has a segment of the key, so it must be text or integer"];
+}
+
 const DEFAULTS_OF_TYPE: Readonly<Record<Column["type"], readonly [fits: (value: unknown) => boolean, what: string]>> = {
   text: [(value) => typeof value === "string", "a string"],
   integer: [Number.isSafeInteger, "an integer of less than 2^53"],
@@ -88,7 +110,7 @@ const DEFAULTS_OF_TYPE: Readonly<Record<Column["type"], readonly [fits: (value: 
   json: [isJson, "JSON with finite numbers"],
 };
 
-function problemOfDefault({ type, path, default: value }: ColumnRequest): string | null {
+function problemOfDefault({ type, path = [], default: value }: ColumnInput): string | null {
   if (value === undefined) return null;
   if (value === null) return "can't be null: leave it out, and an absent value is NULL";
   if (path.length === 0) return "would never apply, because an empty path selects the whole value";
@@ -113,7 +135,7 @@ function isJsonText(json: string): boolean {
 
 /** A table as a client declares it. */
 export const tableRequestSchema = tableFields
-  .extend({ indexes: tableFields.shape.indexes.default([]) })
+  .extend({ columns: z.array(columnInputSchema).max(COLUMNS_MAX), indexes: tableFields.shape.indexes.default([]) })
   .superRefine(checkTable);
 
 const declarationFields = tableFields.extend({ columns: z.array(columnSchema).max(COLUMNS_MAX) });
@@ -121,10 +143,14 @@ const declarationFields = tableFields.extend({ columns: z.array(columnSchema).ma
 export type Declaration = z.infer<typeof declarationFields>;
 export const tableSchema = declarationFields.superRefine((table, context) => checkTable(requestOf(table), context));
 
-export function declarationOf(request: TableRequest): Declaration {
-  const columns = request.columns.map(({ default: value, ...column }) =>
-    value === undefined ? column : { ...column, defaultJson: JSON.stringify(value) },
-  );
+export function declarationOf(request: TableInput): Declaration {
+  const columns = request.columns.map(({ name, type, path = [], segment, default: value }) => ({
+    name,
+    type,
+    path,
+    ...(segment !== undefined && { segment }),
+    ...(value !== undefined && { defaultJson: JSON.stringify(value) }),
+  }));
   return { ...request, columns };
 }
 

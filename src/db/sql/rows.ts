@@ -34,7 +34,7 @@ export function tableRow(declaration: Declaration, key: string, found: Found, po
   if (shown === null) return null;
   return {
     key,
-    values: cellsOf(declaration, shown),
+    values: cellsOf(declaration, key, shown),
     conflict: found.row.cells.size > 1 && conflictsOf(found.row, policy).length > 0,
     expiresMs: found.expiresMs ?? null,
   };
@@ -48,7 +48,7 @@ export function storedRow(declaration: Declaration, { key, body, conflict }: Row
   const plain = plainValues(body);
   // A Redis number clashes with other fields, though an earlier release may have stored the row without a conflict.
   if (plain && (plain.length === 1 || plain.every(({ field }) => field !== VALUE_FIELD)))
-    return { key, values: cellsOf(declaration, shownOf(plain)), conflict: false, expiresMs: null };
+    return { key, values: cellsOf(declaration, key, shownOf(plain)), conflict: false, expiresMs: null };
   const row = decodeRow(body);
   if (lifeOf(row) !== null || mayHide(row)) return "unclear";
   const made = tableRow(declaration, key, { row }, LWW);
@@ -65,15 +65,22 @@ function shownOf(values: readonly PlainValue[]): Shown {
   return { type: "map", fields };
 }
 
-function cellsOf({ columns }: Declaration, shown: Shown): readonly SqlValue[] {
+function cellsOf({ columns }: Declaration, key: string, shown: Shown): readonly SqlValue[] {
   const values = new Values();
   return columns.map((column) => {
+    if (column.segment !== undefined) return cellOf(column, segmentOf(key, column.segment, column.type));
     const value = values.at(shown, column.path);
     return cellOf(
       column,
       value === undefined && column.defaultJson !== undefined ? JSON.parse(column.defaultJson) : value,
     );
   });
+}
+
+/** A segment of a key, counted from 1. An integer column takes decimal digits, which may be padded with zeros so that keys sort. */
+function segmentOf(key: string, segment: number, type: Column["type"]): Plain {
+  const text = key.split("/", segment)[segment - 1];
+  return type === "integer" && text !== undefined && /^-?\d+$/.test(text) ? BigInt(text) : text;
 }
 
 /** JSON, or a counter's number. Undefined if there is no value, and null for a value that no column can show, such as bytes. */

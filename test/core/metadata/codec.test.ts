@@ -18,7 +18,7 @@ import { ISSUERS_MAX } from "../../../src/core/metadata/issuers.ts";
 import { SCHEMA_BYTES_MAX, SCHEMAS_MAX } from "../../../src/core/metadata/record-schemas.ts";
 import { MANY_BYTES_MAX, MAX } from "../../../src/core/metadata/schemas.ts";
 import type { ControlState } from "../../../src/core/metadata/state.ts";
-import { COLUMNS_MAX, DEFAULT_CHARS_MAX, PATH_CHARS_MAX, TABLES_MAX } from "../../../src/core/metadata/tables.ts";
+import { COLUMNS_MAX, DEFAULT_CHARS_MAX, FEW_TABLES_MAX, PATH_CHARS_MAX } from "../../../src/core/metadata/tables.ts";
 import { TEXT_BYTES_MAX, TEXTS_MAX } from "../../../src/core/metadata/texts.ts";
 import { fromUtf8, utf8 } from "../../../src/kernel/bytes.ts";
 import { LEVEL_KNOWN } from "../../../src/kernel/features.ts";
@@ -119,7 +119,7 @@ function fullest(): Cluster {
   }));
   const indexes = Array.from({ length: 8 }, () => columns.slice(0, 4).map(({ name }) => name));
   const declaration = { bucket: bucketNamed(0), prefix: "€".repeat(128), columns, indexes };
-  for (let i = 0; i < TABLES_MAX; i++)
+  for (let i = 0; i < FEW_TABLES_MAX; i++)
     cluster.ok("set-table", { table: `t${i}`.padEnd(63, "t"), declaration }, envelope);
   for (let i = 1; i < MAX.joinTokens; i++)
     cluster.ok("token-create", { ...door, token: `${i}`.padStart(32, "0") }, envelope);
@@ -207,7 +207,7 @@ describe("the fullest state", () => {
 
   it("has every table full, and fits what a peer and a snapshot may take", () => {
     const { members, removed, policies, buckets, joinTokens, roles, apiTokens, keys, bucketKeys } = MAX;
-    const most = [members, removed, policies, buckets, joinTokens, roles, apiTokens, keys, TABLES_MAX, bucketKeys];
+    const most = [members, removed, policies, buckets, joinTokens, roles, apiTokens, keys, FEW_TABLES_MAX, bucketKeys];
     most.push(MAX.endedRuns, TEXTS_MAX, HOMES_MAX, SCHEMAS_MAX);
     expect(tables(cluster.state)).toEqual(most);
     expect(cluster.control.recent.entries).toHaveLength(RECENT_MAX);
@@ -216,7 +216,7 @@ describe("the fullest state", () => {
     // The keys of dropped buckets fit, too, even if each lists all homes.
     const [key] = cluster.state.bucketKeys.values();
     const dropped = { ...key, homes: Array(HOMES_MAX + 1).fill("h".repeat(43)), dropped: 2 ** 53, expired: true };
-    expect(length + 3 * MANY_BYTES_MAX + KEY_ROWS_MAX * JSON.stringify(dropped).length).toBeLessThan(STATE_BYTES_MAX);
+    expect(length + 4 * MANY_BYTES_MAX + KEY_ROWS_MAX * JSON.stringify(dropped).length).toBeLessThan(STATE_BYTES_MAX);
     // Not by a wide margin: the bound is near what it bounds.
     expect(length).toBeGreaterThan(STATE_BYTES_MAX / 2);
     expect(encodeControl(cluster.control).length).toBeLessThan(SNAPSHOT_BYTES_MAX);

@@ -1,7 +1,7 @@
 import { ISSUERS_MAX } from "../../../src/core/metadata/issuers.ts";
 import { SCHEMA_BYTES_MAX, SCHEMAS_MAX } from "../../../src/core/metadata/record-schemas.ts";
 import { MANY_MAX, MAX, TOKEN_LIFE_MS_MAX } from "../../../src/core/metadata/schemas.ts";
-import { TABLES_MAX } from "../../../src/core/metadata/tables.ts";
+import { FEW_TABLES_MAX } from "../../../src/core/metadata/tables.ts";
 import { TEXT_BYTES_MAX, TEXTS_MAX } from "../../../src/core/metadata/texts.ts";
 import { Cluster, MINUTE_MS, nodeNamed, START_MS } from "./cluster.ts";
 import { type Case, DAY_MS, filled, four, HASH, refused, three, tokenFields, withToken } from "./refusal-case.ts";
@@ -102,7 +102,7 @@ export const ofSettings: readonly Case[] = [
     "table-full",
     "there are as many tables as there may be",
     /32 tables/,
-    () => filled(three(), TABLES_MAX, "set-table", (i) => ({ table: `t${i}`, declaration })),
+    () => filled(three(), FEW_TABLES_MAX, "set-table", (i) => ({ table: `t${i}`, declaration })),
     "set-table",
     { table: "more", declaration },
   ),

@@ -80,10 +80,11 @@ function declarationView({ bucket, prefix, columns, indexes }: Declaration): { r
   return {
     bucket,
     ...(prefix !== undefined && { prefix }),
-    columns: columns.map(({ name, type, path, defaultJson }) => ({
+    columns: columns.map(({ name, type, path, segment, defaultJson }) => ({
       name,
       type,
       path,
+      ...(segment !== undefined && { segment }),
       ...(defaultJson !== undefined && { default: JSON.parse(defaultJson) }),
     })),
     indexes,
