@@ -6,6 +6,7 @@ import { refused } from "./dialect/terms.ts";
 import type { Token } from "./dialect/tokens.ts";
 import type { Tally } from "./memory.ts";
 import { FIXED, otherRole, SHOWN } from "./settings.ts";
+import { isPlan } from "./translate.ts";
 
 /** The result of a command that is not a query. */
 export interface CommandResult {
@@ -22,8 +23,9 @@ const ALL_PORTALS = { since: 0 };
 const QUERIES = new Set(["select", "with", "values", "(", "show"]);
 
 /** True if the statement is a command, not a query. */
-export function isSessionCommand([first]: readonly Token[]): boolean {
-  return first !== undefined && !QUERIES.has(first.value);
+export function isSessionCommand(tokens: readonly Token[]): boolean {
+  const [first] = tokens;
+  return first !== undefined && !QUERIES.has(first.value) && !isPlan(tokens);
 }
 
 /** Handles commands that are not queries. Clients can't change anything here, so transactions and savepoints are only tracked. */
@@ -60,6 +62,7 @@ export class Transaction {
     if (ended) return ended;
     if (this.#status === "E")
       throw new InputError("failed-transaction", "an earlier statement of this transaction failed: ROLLBACK first");
+    if (isPlan(tokens)) return null;
     if (first === "begin" || first === "start") {
       this.#status = "T";
       return { tag: "BEGIN" };
@@ -135,8 +138,9 @@ function runSessionCommand(first: string, words: readonly string[], name: string
     case "prepare":
     case "execute":
     case "copy":
-    case "explain":
       throw refused(first.toUpperCase(), "Send the SELECT itself.");
+    case "explain":
+      throw refused("Postgres' EXPLAIN", "Write EXPLAIN QUERY PLAN before the SELECT.");
     default:
       return null;
   }

@@ -5,7 +5,7 @@ import type { Field } from "./backend-messages.ts";
 import { castErrorIn } from "./dialect/casts.ts";
 import type { Token } from "./dialect/tokens.ts";
 import type { Param } from "./dialect/type-inference.ts";
-import { type Translation, translate, typesOf } from "./translate.ts";
+import { isPlan, type Translation, translate, typesOf } from "./translate.ts";
 import { type ColumnType, commonKindOf, defaultColumnType, kindSent, oidOf, oidOfParam } from "./types.ts";
 
 export interface StatementContext {
@@ -59,7 +59,9 @@ export class Statement {
   /** The columns of the result, without any rows. The parameters' values don't matter for that. */
   async describe(context: StatementContext): Promise<QueryResult> {
     const { sql, params, more } = this.#translated(context);
-    return runQuery(context, `SELECT * FROM (${sql}\n) LIMIT 0`, [...params.map(() => null), ...more]);
+    // A plan can't be a subquery, and making it reads no rows.
+    const probe = isPlan(this.tokens) ? sql : `SELECT * FROM (${sql}\n) LIMIT 0`;
+    return runQuery(context, probe, [...params.map(() => null), ...more]);
   }
 
   /** Describes the result's columns; they stay the same for all runs. If a column's type can't be inferred from the statement, it is text

@@ -22,6 +22,14 @@ export interface Translation {
   readonly edges: Edges | null;
 }
 
+const PLAN_WORDS = ["explain", "query", "plan"];
+
+/** True for `EXPLAIN QUERY PLAN` with a statement after it. */
+export function isPlan(tokens: readonly Token[]): boolean {
+  const isWord = (word: string, i: number): boolean => tokens[i]?.kind === "word" && tokens[i].value === word;
+  return tokens.length > PLAN_WORDS.length && PLAN_WORDS.every(isWord);
+}
+
 const FUNCTIONS: FunctionTranslations = {
   writers: writersOf({
     version: SETTINGS.server_version ?? "",
@@ -39,6 +47,16 @@ export function translate(
   tokens: readonly Token[],
   tables: readonly AgreedTable[],
   sent: readonly (Kind | null)[] = [],
+): Translation {
+  if (!isPlan(tokens)) return translateQuery(tokens, tables, sent);
+  const query = translateQuery(tokens.slice(PLAN_WORDS.length), tables, sent);
+  return { ...query, sql: `EXPLAIN QUERY PLAN ${query.sql}`, columns: null, edges: null };
+}
+
+function translateQuery(
+  tokens: readonly Token[],
+  tables: readonly AgreedTable[],
+  sent: readonly (Kind | null)[],
 ): Translation {
   const rewriter = new Rewriter(tokens);
   // Other statements don't read; the query engine refuses them.

@@ -11,6 +11,9 @@ export interface Statement {
   /** All words that may name a table, in lower case. */
   readonly words: ReadonlySet<string>;
   readonly params: readonly BoundValue[];
+  /** True if the text began with `EXPLAIN QUERY PLAN`. `sql` and `bare` are the rest. */
+  readonly isPlan: boolean;
+  readonly callsFold: boolean;
 }
 
 /** The SQLite library takes no bigint. Its digits are bound as text, and the statement turns them into a number. */
@@ -25,6 +28,7 @@ export const TOKENS: RegExp =
   /'(?:[^']|'')*'|"(?:[^"]|"")*"|`(?:[^`]|``)*`|\[[^\]]*\]|--[^\n]*|\/\*[\s\S]*?(?:\*\/|$)|\?\d*|[$:@#][\w$:]+|[\w$\u0080-\uffff]+|[\s\S]/g;
 /** Tables and functions that would tell where the files are, how large they are, or what other callers have done. */
 const INNER = /^["'`[]?(?:pragma_|(?:dbstat|_facts|total_changes|sqlite_(?:dbpage|stmt|memstat|stat\d))\b)/i;
+const PLAN = /^ *explain +query +plan\b(?= *\S)/i;
 export const BLANK: RegExp = /^(?:\s|--|\/\*)/;
 
 /** Prepares a statement. Throws InputError `bad-sql`, `bad-params`. */
@@ -33,7 +37,7 @@ export function readStatement(text: string, params: readonly SqlValue[]): Statem
     throw new InputError("bad-sql", `a statement has at most ${SQL_CHARS_MAX} characters`);
   const words = new Set<string>();
   const [sql, bare]: [string[], string[]] = [[], []];
-  let [count, hasEnded] = [0, false];
+  let [count, hasEnded, callsFold, word] = [0, false, false, ""];
   for (const [token] of text.matchAll(TOKENS)) {
     if (BLANK.test(token)) {
       for (const out of [sql, bare]) out.push(" ");
@@ -53,18 +57,28 @@ export function readStatement(text: string, params: readonly SqlValue[]): Statem
     const safeToken = isInner ? `(${token} || '')` : token;
     sql.push(place === null ? safeToken : parameter(place, params[place - 1]));
     bare.push(place === null ? safeToken : "NULL");
-    words.add(token.replace(/^["'`[]|["'`\]]$/g, "").toLowerCase());
+    callsFold ||= word === "fold" && token === "(";
+    word = token.replace(/^["'`[]|["'`\]]$/g, "").toLowerCase();
+    words.add(word);
   }
   if (count > PARAMS_MAX || count !== params.length)
     throw new InputError("bad-params", `the statement has ${count} parameters, but ${params.length} values were given`);
-  const first = /^\W*(\w*)/.exec(sql.join(""))?.[1] ?? "";
+  const start = PLAN.exec(sql.join(""))?.[0].length ?? 0;
+  const query = sql.join("").slice(start);
+  mustBeQuery(query);
+  const bound = params.map((value) => (typeof value === "bigint" ? String(value) : value));
+  return { sql: query, bare: bare.join("").slice(start), words, params: bound, isPlan: start > 0, callsFold };
+}
+
+function mustBeQuery(sql: string): void {
+  const first = /^\W*(\w*)/.exec(sql)?.[1] ?? "";
+  if (/^explain$/i.test(first))
+    throw new InputError("bad-sql", "only EXPLAIN QUERY PLAN is available: write it before a SELECT, WITH or VALUES");
   if (!/^(?:select|with|values)$/i.test(first))
     throw new InputError(
       "bad-sql",
       "tables are read-only: a query must be a SELECT, WITH or VALUES. To write, use /v1/kv",
     );
-  const bound = params.map((value) => (typeof value === "bigint" ? String(value) : value));
-  return { sql: sql.join(""), bare: bare.join(""), words, params: bound };
 }
 
 /** The library binds only integers of 32 bits as such. The plus takes the cast's affinity away, so a larger one acts like its literal. */

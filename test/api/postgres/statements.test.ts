@@ -22,6 +22,17 @@ const ask = async (text: string, values: unknown[] = [], name?: string): Promise
 const names = async (text: string, values: unknown[] = []): Promise<string> =>
   (await ask(`SELECT name FROM shop WHERE ${text}`, values)).flat().join(" ");
 
+it("fold ignores case and accents", async () => {
+  expect(await names("fold(name) LIKE '%' || fold($1) || '%'", ["BÜN"])).toBe("Bun");
+});
+
+it("EXPLAIN QUERY PLAN shows SQLite's plan, and other forms of EXPLAIN name it", async () => {
+  const plan = "EXPLAIN QUERY PLAN SELECT name::text FROM shop WHERE key =";
+  for (const rows of [await ask(`${plan} 'p1'`), await ask(`${plan} $1`, ["p1"], "plan")])
+    expect(rows.map((row) => row[2])).toEqual(["SEARCH shop USING PRIMARY KEY (key=?)"]);
+  await expect(ask("EXPLAIN ANALYZE SELECT 1")).rejects.toThrow("EXPLAIN QUERY PLAN");
+});
+
 describe("a parameter is what its place asks for", () => {
   it.each([
     ["price > $1", [4], "cake dip"],

@@ -42,7 +42,7 @@ const SIGNATURES: ReadonlyMap<string, Signature> = new Map([
   ...named("iif if", signature("all", "boolean", "all")),
   ...named("lag lead nth_value", signature("first", null, "integer")),
   ...named("first_value last_value", signature("first", null)),
-  ...named("lower upper trim ltrim rtrim replace", TEXT),
+  ...named("lower upper fold trim ltrim rtrim replace", TEXT),
   ...named("substr substring", signature("text", "text", "integer")),
   ...named("strftime date time datetime", DATED),
   ...named("hex quote typeof char printf format concat concat_ws json_type", ANYTHING_AS_TEXT),

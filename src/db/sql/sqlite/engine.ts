@@ -13,7 +13,7 @@ import { readStatement } from "../statement.ts";
 import { fileOf } from "./paths.ts";
 import type { Job, QueryReply, Rows, RunJob } from "./queries.worker.ts";
 import type { TableSource } from "./reader.ts";
-import { rowsTableOf } from "./schema.ts";
+import { planTableOf, rowsTableOf } from "./schema.ts";
 
 // The supervisor of the query process, which isolates clients' SQL from the node.
 
@@ -116,7 +116,7 @@ export class QueryProcess implements Engine {
       (source): TableSource => ({
         table: source.table,
         path: fileOf(this.#dataDir, source),
-        copy: source.ranges && rowsTableOf(source),
+        copy: source.ranges ? rowsTableOf(source) : statement.isPlan ? planTableOf(source) : null,
       }),
     );
     const ranges = named.flatMap(({ table, ranges }) => (ranges ? [[table, ranges] as const] : []));
@@ -127,6 +127,8 @@ export class QueryProcess implements Engine {
       sql: statement.sql,
       bare: statement.bare,
       params: statement.params,
+      isPlan: statement.isPlan,
+      callsFold: statement.callsFold,
       files,
       ranges,
       live,

@@ -8,7 +8,7 @@ import { NotPreparedError } from "../../../storage/sqlite/engines.ts";
 import type { ResultColumn, RowChange, SqlValue } from "../api.ts";
 import { differences, nameRows, packRows, unpackRows } from "../result-diff.ts";
 import type { BoundValue } from "../statement.ts";
-import { type Prepared, RESULT_BYTES_MAX, RESULT_ROWS_MAX, Reader, type TableSource } from "./reader.ts";
+import { PLAN_COLUMNS, type Prepared, RESULT_BYTES_MAX, RESULT_ROWS_MAX, Reader, type TableSource } from "./reader.ts";
 
 // A process that runs statements, so that no statement can block the node, use up its memory or crash it.
 
@@ -18,6 +18,9 @@ export interface RunJob {
   readonly sql: string;
   readonly bare: string;
   readonly params: readonly BoundValue[];
+  /** True if the result is the statement's plan. All its tables are then empty copies. */
+  readonly isPlan: boolean;
+  readonly callsFold: boolean;
   /** All tables that the statement can see. */
   readonly files: readonly TableSource[];
   /** The keys that the statement can see, for each table of which it sees a filtered copy. */
@@ -52,7 +55,6 @@ const NICENESS = 5;
 
 /** The node passes the memory for all statements as the only argument. */
 const heapBytes = Number(process.argv[2]);
-const openMax = Reader.openMax();
 const idle: { readonly files: string; readonly reader: Reader }[] = [];
 const running = new Map<number, Reader>();
 const lastSent = new Map<number, Uint8Array>();
@@ -62,29 +64,33 @@ const send = (reply: QueryReply): void => {
 };
 
 async function run(job: RunJob): Promise<void> {
-  const files = JSON.stringify(job.files);
+  const files = JSON.stringify([job.files, job.callsFold]);
   const reader = await acquireReader(files, job);
   running.set(job.id, reader);
-  let result: [Prepared, Rows];
+  let result: [readonly ResultColumn[], Rows];
   try {
     const prepared = await reader.prepare(job.sql, job.bare, RESULT_ROWS_MAX + 1);
-    await reader.fill(new Map(job.ranges));
-    result = [prepared, await readRows(job, reader, prepared).finally(() => reader.empty())];
+    if (job.isPlan) result = [PLAN_COLUMNS, await reader.plan(job.sql, job.params)];
+    else {
+      await reader.fill(new Map(job.ranges));
+      result = [prepared.columns, await readRows(job, reader, prepared).finally(() => reader.empty())];
+    }
   } finally {
     running.delete(job.id);
     // An idle reader keeps the files of its tables open.
     if (reader.isUsable && canRemoveOpenFiles()) idle.push({ files, reader });
     else await reader.close();
   }
-  sendResult(job, result[0].columns, result[1]);
+  sendResult(job, ...result);
 }
 
 async function acquireReader(files: string, job: RunJob): Promise<Reader> {
   const at = idle.findIndex((entry) => entry.files === files);
   const [cached] = at < 0 ? [] : idle.splice(at, 1);
   if (cached) return cached.reader;
-  if (idle.length + running.size >= (await openMax)) await idle.shift()?.reader.close();
-  return Reader.open(job.files, heapBytes);
+  const max = await Reader.openMax(job.callsFold);
+  while (idle.length > 0 && idle.length + running.size >= max) await idle.shift()?.reader.close();
+  return Reader.open(job.files, heapBytes, job.callsFold);
 }
 
 class Refusal extends Error {
@@ -143,7 +149,7 @@ process.on("message", (job: Job) => {
   else run(job).catch((error: unknown) => send({ id: job.id, ...problemOf(error) }));
 });
 process.on("disconnect", () => process.exit());
-void openMax.then(() => send({ isUp: true }));
+void Reader.openMax().then(() => send({ isUp: true }));
 // Gives precedence to the processes that read and write records.
 setPriority(NICENESS);
 

@@ -1,7 +1,7 @@
 import { toHex, utf8 } from "../../../kernel/bytes.ts";
 import type { RuleRange } from "../../../kernel/key-ranges.ts";
 import { sizesOf } from "../../../kernel/memory-sizes.ts";
-import { type QueryFile, sqlEngine } from "../../../storage/sqlite/engines.ts";
+import { type QueryFile, queryEngine } from "../../../storage/sqlite/engines.ts";
 import type { ResultColumn, SqlValue } from "../api.ts";
 import type { BoundValue } from "../statement.ts";
 import { typeFrom } from "./schema.ts";
@@ -33,6 +33,12 @@ export const RESULT_BYTES_MAX: number = 8 * 2 ** 20;
 export const VALUE_BYTES: number = 2 ** 20;
 const PREPARED_MAX = 32;
 
+export const PLAN_COLUMNS: readonly ResultColumn[] = [
+  { name: "id", type: "integer" },
+  { name: "parent", type: "integer" },
+  { name: "detail", type: "text" },
+];
+
 /** A connection that can only read the given tables. Each table has a file of its own. */
 export class Reader {
   readonly #file: QueryFile;
@@ -49,14 +55,19 @@ export class Reader {
   }
 
   /** How many readers may be open at once. */
-  static async openMax(): Promise<number> {
-    return (await sqlEngine()).queryFilesMax;
+  static async openMax(withFold = false): Promise<number> {
+    return (await queryEngine(withFold)).queryFilesMax;
   }
 
   /** @param heapBytes the memory for all statements of this process together. A statement that needs more fails, and
-   *  the process survives. */
-  static async open(sources: readonly TableSource[], heapBytes: number = sizesOf().sqlBytes): Promise<Reader> {
-    const engine = await sqlEngine();
+   *  the process survives.
+   *  @param withFold true if statements may call `fold` */
+  static async open(
+    sources: readonly TableSource[],
+    heapBytes: number = sizesOf().sqlBytes,
+    withFold = false,
+  ): Promise<Reader> {
+    const engine = await queryEngine(withFold);
     const file = await engine.openForQueries({ heapBytes, valueBytes: VALUE_BYTES });
     try {
       await file.exec("PRAGMA temp_store = MEMORY; PRAGMA busy_timeout = 1000");
@@ -122,6 +133,13 @@ export class Reader {
     const { wrappedSql, columns } = prepared;
     const rows = await this.#file.read(wrappedSql, params, columns.length, bytesMax);
     return rows?.map((row) => valuesOf(row as SqlValue[], prepared)) ?? null;
+  }
+
+  /** The steps of a statement's plan, as rows of PLAN_COLUMNS. Call `prepare` first, which proves that the statement is a query. */
+  async plan(sql: string, params: readonly BoundValue[]): Promise<SqlValue[][]> {
+    type Step = { readonly id: number; readonly parent: number; readonly detail: string };
+    const steps = await this.#file.all<Step>(`EXPLAIN QUERY PLAN ${sql}`, params);
+    return steps.map(({ id, parent, detail }) => [id, parent, detail]);
   }
 
   interrupt(): void {

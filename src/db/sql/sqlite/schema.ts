@@ -48,11 +48,27 @@ export function schemaOf(table: AgreedTable): string {
 
 /** The statements that create any missing indexes. They run once all rows are loaded. */
 export function indexesOf(table: AgreedTable): readonly string[] {
+  return createIndexes(table, "_expires", (_, i) => `_index${i}`);
+}
+
+/** An empty table with all its indexes, named after their columns, for `EXPLAIN QUERY PLAN`. Files have no statistics, so SQLite makes the
+ *  same plans for this table as for the file. */
+export function planTableOf(table: AgreedTable): string {
+  const name = (columns: readonly string[]): string => `"${table.table}(${columns.join()})"`;
+  return [rowsTableOf(table), ...createIndexes(table, name(["expires IS NOT NULL"]), name)].join(";");
+}
+
+function createIndexes(
+  table: AgreedTable,
+  expiresName: string,
+  nameOfIndex: (columns: readonly string[], position: number) => string,
+): string[] {
   const on = `ON ${nameOf(table)}`;
   return [
-    `CREATE INDEX IF NOT EXISTS _expires ${on} (expires) WHERE expires IS NOT NULL`,
+    `CREATE INDEX IF NOT EXISTS ${expiresName} ${on} (expires) WHERE expires IS NOT NULL`,
     ...table.declaration.indexes.map(
-      (index, i) => `CREATE INDEX IF NOT EXISTS _index${i} ${on} (${index.map((name) => `"${name}"`).join()})`,
+      (index, i) =>
+        `CREATE INDEX IF NOT EXISTS ${nameOfIndex(index, i)} ${on} (${index.map((name) => `"${name}"`).join()})`,
     ),
   ];
 }
