@@ -3,9 +3,8 @@ import { basename, join } from "node:path";
 import { sizesOf } from "../../../kernel/memory-sizes.ts";
 import { isFileInUse, removeFile } from "../../../platform.ts";
 import type { Env } from "../../../runtime/env/env.ts";
-import { Mutex } from "../../../storage/mutex.ts";
+import { Semaphore } from "../../../storage/mutex.ts";
 import type { Connection } from "../../../storage/sqlite/connection.ts";
-import { SecureDelete, type SecureDeleteOptions } from "../../../storage/sqlite/secure-delete.ts";
 import type { Copied, KeptTable, Notes, StoredVectors, TableFile, TableFiles, Watermark } from "../backend.ts";
 import type { TableRow } from "../rows.ts";
 import { boundFrom, boundText, watermarkFrom, watermarkText } from "../watermarks.ts";
@@ -13,6 +12,7 @@ import { Copier } from "./copier.ts";
 import { dataFileOf, fileOf, folderOf } from "./paths.ts";
 import { schemaOf } from "./schema.ts";
 import { SqliteRows } from "./table-rows.ts";
+import { TableWriter, type WriterOptions } from "./table-writer.ts";
 
 // The life cycle of the files of materialized tables.
 
@@ -20,6 +20,7 @@ import { SqliteRows } from "./table-rows.ts";
 const FORMAT = 3;
 /** Notes are the rows of `_facts` whose names begin with this prefix. */
 const NOTE = "note ";
+const REOPENINGS_AT_ONCE = 4;
 
 export interface TablesOptions {
   readonly eraseEveryMs?: number;
@@ -35,6 +36,7 @@ export class SqliteTables implements TableFiles {
   readonly #log: Env["log"];
   readonly #eraseEveryMs: number | undefined;
   readonly #copiersMax: number;
+  readonly #reopenings = new Semaphore(REOPENINGS_AT_ONCE);
 
   constructor(
     dataDir: string,
@@ -57,11 +59,11 @@ export class SqliteTables implements TableFiles {
         ? Copier.begin({ data: dataFileOf(this.#dataDir), file: path, table }, this.#log, this.#copiersMax)
         : null;
     const onFailure = (error: unknown): void => this.#log.error("queries.not-erased", { path, error });
-    const eraseOptions = { path, onFailure, everyMs: this.#eraseEveryMs };
-    const existing = await SqliteTable.open(eraseOptions, table, bootId, beginCopy).catch(() => null);
+    const eraseOptions = { table, path, onFailure, everyMs: this.#eraseEveryMs, reopenings: this.#reopenings };
+    const existing = await SqliteTable.open(eraseOptions, bootId, beginCopy).catch(() => null);
     if (existing) return existing;
     await this.remove(table);
-    return (await SqliteTable.open(eraseOptions, table, bootId, beginCopy)) ?? this.open(table);
+    return (await SqliteTable.open(eraseOptions, bootId, beginCopy)) ?? this.open(table);
   }
 
   async remove(table: KeptTable): Promise<void> {
@@ -88,18 +90,15 @@ async function readBootId(): Promise<string> {
   return readFile("/proc/sys/kernel/random/boot_id", "utf8").catch(() => "");
 }
 
-type EraseOptions = Pick<SecureDeleteOptions, "path" | "onFailure" | "everyMs">;
+type EraseOptions = Omit<WriterOptions, "isCopying">;
 
 class SqliteTable implements TableFile {
   readonly watermark: Watermark | null;
   readonly bound: StoredVectors;
   readonly notes: ReadonlyMap<string, string>;
-  readonly #rows: SqliteRows;
+  readonly #writer: TableWriter;
   readonly #beginCopy: () => Copier | null;
   #copier: Copier | null = null;
-  /** The table's writer and `SecureDelete` share the connection under this lock. */
-  readonly #lock = new Mutex();
-  readonly #secureDelete: SecureDelete;
 
   private constructor(
     rows: SqliteRows,
@@ -107,10 +106,7 @@ class SqliteTable implements TableFile {
     beginCopy: () => Copier | null,
     eraseOptions: EraseOptions,
   ) {
-    // A copier writes with a connection of its own, and would fail on the database lock of `SecureDelete`.
-    const inTurn: SecureDeleteOptions["inTurn"] = (job) => this.#lock.run(async () => this.#copier === null && job());
-    this.#secureDelete = new SecureDelete({ ...eraseOptions, writer: rows.connection, inTurn });
-    this.#rows = rows;
+    this.#writer = new TableWriter({ ...eraseOptions, isCopying: () => this.#copier !== null }, rows);
     this.watermark = watermarkFrom(metadata.get("mark"));
     this.bound = boundFrom(metadata.get("bound"));
     const notes = [...metadata].filter(([name]) => name.startsWith(NOTE));
@@ -122,11 +118,11 @@ class SqliteTable implements TableFile {
    *  @param bootId the machine's boot id */
   static async open(
     eraseOptions: EraseOptions,
-    table: KeptTable,
     bootId: string,
     beginCopy: () => Copier | null,
   ): Promise<SqliteTable | null> {
-    const connection = await SqliteRows.connect(eraseOptions.path);
+    const { table, path } = eraseOptions;
+    const connection = await SqliteRows.connect(path);
     try {
       const isNew = (await connection.all("SELECT 1 FROM sqlite_schema LIMIT 1")).length === 0;
       if (isNew) await connection.exec(schemaOf(table));
@@ -152,15 +148,8 @@ class SqliteTable implements TableFile {
     }
   }
 
-  #write<T>(job: () => Promise<T>): Promise<T> {
-    return this.#lock.run(() => {
-      this.#secureDelete.noteWrite();
-      return job();
-    });
-  }
-
   copy(after: string | null): Promise<Copied | null> {
-    return this.#write(() => this.#copy(after));
+    return this.#writer.change(() => this.#copy(after));
   }
 
   async #copy(after: string | null): Promise<Copied | null> {
@@ -177,7 +166,7 @@ class SqliteTable implements TableFile {
   }
 
   fill(after: string | null, upTo: string | null, rows: readonly TableRow[]): Promise<void> {
-    return this.#write(() => this.#rows.fill(after, upTo, rows));
+    return this.#writer.change((file) => file.fill(after, upTo, rows));
   }
 
   async write(
@@ -188,47 +177,52 @@ class SqliteTable implements TableFile {
   ): Promise<void> {
     const changes = rows.length + gone.length + Number(watermark !== null) + Number(bound !== undefined);
     if (changes === 0) return;
-    await this.#transaction(async () => {
-      await this.#rows.put(rows);
-      await this.#rows.delete(gone);
-      if (watermark) await setMetadata(this.#rows.connection, "mark", watermarkText(watermark));
-      if (bound) await setMetadata(this.#rows.connection, "bound", boundText(bound));
-    }, changes === 1);
+    const job = async (file: SqliteRows): Promise<void> => {
+      await file.put(rows);
+      await file.delete(gone);
+      if (watermark) await setMetadata(file.connection, "mark", watermarkText(watermark));
+      if (bound) await setMetadata(file.connection, "bound", boundText(bound));
+    };
+    await this.#transaction(job, { erases: rows.length + gone.length > 0, isSingleStatement: changes === 1 });
   }
 
   writeNoted(rows: readonly TableRow[], gone: readonly string[], notes: Notes): Promise<void> {
-    return this.#transaction(async () => {
-      await this.#rows.put(rows);
-      await this.#rows.delete(gone);
-      const removed = [...notes].flatMap(([name, text]) => (text === null ? [NOTE + name] : []));
-      const { connection } = this.#rows;
+    const removed = [...notes].flatMap(([name, text]) => (text === null ? [NOTE + name] : []));
+    const job = async (file: SqliteRows): Promise<void> => {
+      await file.put(rows);
+      await file.delete(gone);
+      const { connection } = file;
       if (removed.length > 0)
         await connection.run(
           "DELETE FROM _facts WHERE name IN (SELECT value FROM json_each(?))",
           JSON.stringify(removed),
         );
       for (const [name, text] of notes) if (text !== null) await setMetadata(connection, NOTE + name, text);
-    });
+    };
+    // Notes that are removed may list keys.
+    return this.#transaction(job, { erases: rows.length + gone.length + removed.length > 0 });
   }
 
   keys(after: string | null, limit: number): Promise<readonly string[]> {
-    return this.#lock.run(() => this.#rows.keys(after, limit));
+    return this.#writer.use((file) => file.keys(after, limit));
   }
 
   index(): Promise<void> {
-    return this.#transaction(() => this.#rows.index());
+    return this.#transaction((file) => file.index(), { erases: true });
   }
 
-  #transaction(job: () => Promise<void>, isSingleStatement = false): Promise<void> {
-    return this.#write(() => this.#rows.transaction(job, isSingleStatement));
+  #transaction(
+    job: (file: SqliteRows) => Promise<void>,
+    { erases, isSingleStatement = false }: { readonly erases: boolean; readonly isSingleStatement?: boolean },
+  ): Promise<void> {
+    const inTransaction = (file: SqliteRows): Promise<void> => file.transaction(() => job(file), isSingleStatement);
+    return erases ? this.#writer.change(inTransaction) : this.#writer.use(inTransaction);
   }
 
-  async close(): Promise<void> {
+  close(): Promise<void> {
     this.endCopy();
-    await this.#secureDelete.stop();
-    await setMetadata(this.#rows.connection, "open", "").catch(() => {}); // the table is then built again
-    await this.#rows.connection.close();
-    await this.#secureDelete.close();
+    // If this write fails, the table is built again after the machine's next start.
+    return this.#writer.close(({ connection }) => setMetadata(connection, "open", ""));
   }
 }
 

@@ -24,8 +24,8 @@ export class SqliteRows {
     this.#columns = columnsOf(table).length;
   }
 
-  static async connect(path: string): Promise<Connection> {
-    const connection = await Connection.open(path, "create");
+  static async connect(path: string, mode: "create" | "write" = "create"): Promise<Connection> {
+    const connection = await Connection.open(path, mode);
     try {
       // `SecureDelete` needs the pointer maps of auto_vacuum.
       const isNew = (await connection.all("SELECT 1 FROM sqlite_schema LIMIT 1")).length === 0;
