@@ -1,5 +1,6 @@
 // `starlingdb/client/query`: SQL over a cluster's tables. It is a separate entry point, because most applications don't need it.
 
+import type { StarlingError } from "./errors.ts";
 import { toJson } from "./json.ts";
 import { checkPlainOptions, checkReadOptions } from "./options.ts";
 import { lastingLines, type Sender } from "./reconnect.ts";
@@ -25,37 +26,48 @@ export interface LiveRows<R> {
   readonly changes: readonly RowChange<R>[];
 }
 
-export interface LiveOptions {
+/** A client, with the session whose writes a query must see. */
+interface Client extends Sender {
+  readonly session?: string | undefined;
+  readonly evenIfOlder?: boolean | undefined;
+}
+
+// How long a node waits for missing data of the session, if older rows are acceptable too.
+const OLDER_AFTER_MS = 200;
+
+export interface LiveOptions extends Pick<ReadOptions, "evenIfOlder"> {
   readonly signal?: AbortSignal;
   /** Called with the reason when the query waits for a node or a valid token. After the wait, the rows are delivered again. Without this
    *  callback, a refused token ends the query. */
   readonly onError?: (error: Error) => void;
 }
 
-/** Returns the rows of a SELECT, as the nearest node has them. */
+/** Returns the rows of a SELECT, with everything that the session has written and seen. With `evenIfOlder`, it returns what a node has
+ *  if no node has all of that. */
 export async function query<R = Row>(
-  starling: Sender,
+  starling: Client,
   sql: string,
   params: readonly Param[] = [],
-  options: Pick<ReadOptions, "maxStaleness"> = {},
+  options: ReadOptions = {},
 ): Promise<R[]> {
   checkReadOptions(options);
   const { maxStaleness } = options;
   const bound = maxStaleness === undefined ? "" : `?maxStaleness=${encodeURIComponent(maxStaleness)}`;
-  const response = await starling.send(requestFor(`/v1/query${bound}`, sql, params));
+  const response = await senderFor(starling, options).send(requestFor(`/v1/query${bound}`, sql, params));
   const { columns, rows } = (await response.json()) as { columns: Columns; rows: Values[] };
   return rows.map((values) => rowOf<R>(columns, values));
 }
 
 /** Returns the rows of a SELECT, and returns them again whenever they have changed. If a node can't be reached, it continues at the next
- *  one, and reports what differs from the last result, if anything. */
+ *  one, and reports what differs from the last result, if anything. The first rows after each connection include the session's
+ *  writes, as those of `query` do. */
 export async function* live<R = Row>(
-  starling: Sender,
+  starling: Client,
   sql: string,
   params: readonly Param[] = [],
   options: LiveOptions = {},
 ): AsyncGenerator<LiveRows<R>, void> {
-  checkPlainOptions(options, "signal onError");
+  checkPlainOptions(options, "signal onError evenIfOlder");
   const { signal, onError } = options;
   const request = { ...requestFor("/v1/query?live", sql, params), signal };
   let columns: Columns = [];
@@ -66,7 +78,7 @@ export async function* live<R = Row>(
     isDue = true;
     onError?.(error);
   };
-  for await (const line of lastingLines(starling, () => request, onError && onWait)) {
+  for await (const line of lastingLines(senderFor(starling, options), () => request, onError && onWait)) {
     const [, name, text = ""] = /^(event|data): (.*)/.exec(line) ?? [];
     if (name === "event") event = text;
     // The stream ends after a `problem`. The status of the reconnect then shows whether retrying can help.
@@ -101,6 +113,25 @@ interface RawChange extends RawRow {
 interface KeyedRow<R> {
   readonly id: string;
   row: R;
+}
+
+/** Nodes wait for the session that each request carries. With `evenIfOlder` they wait only briefly, and the request is then repeated
+ *  without the wait. */
+function senderFor(starling: Client, { evenIfOlder = starling.evenIfOlder }: ReadOptions): Sender {
+  const send = (request: Ask, parameter: string): Promise<Response> =>
+    starling.send({ ...request, path: request.path + (request.path.includes("?") ? "&" : "?") + parameter });
+  return {
+    async send(request) {
+      if (!evenIfOlder || !starling.session) return starling.send(request);
+      try {
+        return await send(request, `timeoutMs=${OLDER_AFTER_MS}`);
+      } catch (error) {
+        // The short wait may have been too short for the bound, too.
+        if (!/^(?:session|staleness)-not-met$/.test((error as StarlingError).slug)) throw error;
+        return send(request, "r=node");
+      }
+    },
+  };
 }
 
 function requestFor(path: string, sql: string, params: readonly Param[]): Ask {

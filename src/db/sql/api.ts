@@ -1,7 +1,7 @@
 import type { AgreedTable, Column } from "../../core/metadata/tables.ts";
 import { InputError } from "../../kernel/assert.ts";
 import { ProblemError } from "../../kernel/problem-error.ts";
-import type { StalenessBound } from "../../replica/api.ts";
+import type { PartitionSeen, StalenessBound } from "../../replica/api.ts";
 import type { Reads } from "./row-security.ts";
 
 // The interface of SQL queries and live queries, for the protocols that offer them.
@@ -16,13 +16,21 @@ export function integerOf(value: bigint): number | bigint {
 }
 
 export interface Query {
-  /** One SELECT, WITH or VALUES statement. Parameters are `?`, `?1` or `$1`. */
+  /** One SELECT, WITH or VALUES statement, optionally after `EXPLAIN QUERY PLAN`. Parameters are `?`, `?1` or `$1`. */
   readonly sql: string;
   readonly params: readonly SqlValue[];
   /** For the statement, the rows of other keys don't exist, nor do tables that can have only such rows. */
   readonly reads: Reads;
   /** How old the rows may be. Live queries take none. */
   readonly bound?: TimedBound | undefined;
+  /** The writes that the rows must include. For a live query, this applies to its snapshots. */
+  readonly session?: TimedSession | undefined;
+}
+
+/** What a session has seen, and how long a query waits for it (sessions.ts). */
+export interface TimedSession {
+  readonly seen: readonly PartitionSeen[];
+  readonly timeoutMs: number;
 }
 
 export interface TimedBound extends StalenessBound {
@@ -116,8 +124,9 @@ export interface QueriesApi {
   /** The tables that the caller sees. For tables in homes, it queries their replicas. Never rejects. */
   statuses(reads: Reads): Promise<readonly TableStatus[]>;
   /** Runs a statement. Rejects with InputError: `bad-sql`, `bad-params`, `table-building`, `query-too-long`, `too-many-rows`,
-   *  `too-heavy`, `too-many-queries`, `no-queries`, `catching-up`, `staleness-not-met`; with homes also `apart`, `lives-elsewhere`,
-   *  `table-waits`, `no-keeper`. Rejects with NoMemory. A caller that keeps the rows must count them (result-memory.ts). */
+   *  `too-heavy`, `too-many-queries`, `no-queries`, `catching-up`, `staleness-not-met`, `session-not-met`; with homes also `apart`,
+   *  `lives-elsewhere`, `table-waits`, `no-keeper`. Rejects with NoMemory. A caller that keeps the rows must count them
+   *  (result-memory.ts). */
   run(query: Query): Promise<QueryResult>;
   /** Starts a live query. Rejects as `run` does if it can't begin. */
   subscribe(query: Query): Promise<LiveQuery>;

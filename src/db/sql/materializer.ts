@@ -7,15 +7,18 @@ import {
 } from "../../replica/api.ts";
 import { Signal } from "../../runtime/async/signal.ts";
 import { nextTurn } from "../../runtime/async/sleep.ts";
-import { pollUntil } from "../../runtime/async/timeout.ts";
 import type { OpeningPlace, RowKey } from "../../storage/store.ts";
+import { mustHaveSeen } from "../consistency/session.ts";
 import { reachBound } from "../consistency/staleness.ts";
-import type { TimedBound } from "./api.ts";
+import type { TimedBound, TimedSession } from "./api.ts";
 import { type Copied, type KeptTable, TableDamaged, type TableSink, type Watermark } from "./backend.ts";
 import { ChangeBatch } from "./change-batch.ts";
+import { CommitRouter } from "./commit-router.ts";
 import { RowBound } from "./row-bound.ts";
 import { type Found, type TableRow, tableRow } from "./rows.ts";
+import { seenInShard, sessionIsLate } from "./sessions.ts";
 import { type MaterializerParts, type TableMaterializer, tableIsLate } from "./table-state.ts";
+import { WatermarkSchedule } from "./watermark-schedule.ts";
 import { decodeVectors, seenOf, UNFILLED } from "./watermarks.ts";
 
 // Incremental maintenance of a materialized view, from the replica's change feed.
@@ -25,9 +28,6 @@ const PAGE = { limit: 500, maxBytes: 2 ** 20 };
 const BATCH_WINDOW_MS = 20;
 /** How long to pause after each page while others write, as a multiple of the time that the page took. */
 const PAUSE_FACTOR = 5;
-/** How often the table's watermark is written. After a start, changes since the last watermark are read from the log
- *  again. */
-const WATERMARK_MS = 5_000;
 const RETRY_MS = 1_000;
 const MOVED_POLL_MS = 100;
 const READY_POLL_MS = 100;
@@ -48,17 +48,20 @@ export class Materializer implements TableMaterializer {
   /** Records whose rows are out of date: they wait to be read, or are damaged until repair heals them. */
   readonly #stale = new Map<string, RowKey>();
   #seen: readonly PartitionSeen[] = [];
-  #watermarkMs = Number.NEGATIVE_INFINITY;
+  readonly #schedule: WatermarkSchedule;
   /** The last watermark in the file. Null while the file is missing records. */
   #lastWatermark: Watermark | null = null;
   readonly #bound = new RowBound();
   /** The latest time by which a record was left out because it had expired. */
   #expiredUpToMs = 0;
-  /** Commits in any bucket since the last page. */
-  #recentCommits = 0;
+  readonly #router: CommitRouter;
+  readonly #unsubscribe: () => void;
+  /** The replica's count of commits at the last page. */
+  #commitsAtPage: number;
   /** How many changes of the table's records were noted, and how many of them were applied to the rows. */
   #noted = 0;
   #applied = 0;
+  readonly #progress = new Signal();
   readonly #wakeup = new Signal();
   readonly #stopping = new Signal();
   #stopped = false;
@@ -81,16 +84,20 @@ export class Materializer implements TableMaterializer {
     this.#parts = parts;
     this.table = table;
     this.#changes = parts.replica.changes((key) => this.#wants(key), null);
+    this.#router = CommitRouter.of(parts.replica, parts.env.timers);
+    this.#commitsAtPage = this.#router.commits;
+    this.#schedule = new WatermarkSchedule(parts.env.clock, this.#router);
+    this.#unsubscribe = this.#router.add(table.declaration, {
+      onCommit: (key) => {
+        this.#noted += 1;
+        this.#changes.noteCommit(key);
+        this.wake();
+      },
+      onTick: (isWhole) => {
+        if (!isWhole || this.#schedule.isDue || this.#isSetBack || !this.#changes.reachesBack()) this.wake();
+      },
+    });
     this.#ended = this.#run();
-  }
-
-  /** Called when a record of any bucket was committed or has expired. */
-  note(key: RowKey): void {
-    this.#recentCommits += 1;
-    if (!this.#wants(key)) return;
-    this.#noted += 1;
-    this.#changes.noteCommit(key);
-    this.wake();
   }
 
   /** Records that have changed, but whose rows still show their earlier state. */
@@ -99,14 +106,29 @@ export class Materializer implements TableMaterializer {
   }
 
   async reach(bound: TimedBound): Promise<readonly string[]> {
-    const { env, replica, mayHaveMoved } = this.#parts;
+    const { env, replica } = this.#parts;
     const untilMs = env.clock.monotonicMs() + bound.timeoutMs;
     const late = await reachBound(replica, bound, bound.timeoutMs);
+    await this.#reachReplica(untilMs, (why) => tableIsLate(this.table, bound, why));
+    return late;
+  }
+
+  async reachSession(session: TimedSession): Promise<void> {
+    const untilMs = this.#parts.env.clock.monotonicMs() + session.timeoutMs;
+    await mustHaveSeen(this.#parts, seenInShard(session.seen, 0), session.timeoutMs);
+    await this.#reachReplica(untilMs, (why) => sessionIsLate(this.table, session, why));
+  }
+
+  /** Waits until the rows reflect all that the replica has committed by now. */
+  async #reachReplica(untilMs: number, errorOf: (why: string) => Error): Promise<void> {
+    const { env, mayHaveMoved } = this.#parts;
     const noted = this.#noted;
     const isMoving = (): boolean => mayHaveMoved?.(this.table) ?? false;
-    const isCurrent = (): boolean => this.isReady && this.#applied >= noted && !isMoving();
-    if (await pollUntil(env, isCurrent, untilMs - env.clock.monotonicMs())) return late;
-    throw tableIsLate(this.table, bound, isMoving() ? "is moving to another home" : "is still applying changes");
+    while (!this.isReady || this.#applied < noted || isMoving()) {
+      const leftMs = Math.ceil(untilMs - env.clock.monotonicMs());
+      if (leftMs <= 0) throw errorOf(isMoving() ? "is moving to another home" : "is still applying changes");
+      await this.#progress.waitAtMost(env.timers, Math.min(leftMs, READY_POLL_MS));
+    }
   }
 
   /** Wakes the maintenance loop, because something may have changed. */
@@ -142,6 +164,7 @@ export class Materializer implements TableMaterializer {
         if (error instanceof StoreFailedError) break;
         await this.#failed(error);
       }
+    this.#unsubscribe();
     await this.#close();
   }
 
@@ -264,7 +287,7 @@ export class Materializer implements TableMaterializer {
     }
     this.#isFilled = true;
     this.#areExpiriesUnknown = false;
-    this.#watermarkMs = Number.NEGATIVE_INFINITY;
+    this.#schedule.expedite();
   }
 
   /** Reads records through the node in small steps, for tables that can't be copied. */
@@ -284,8 +307,8 @@ export class Materializer implements TableMaterializer {
 
   /** Pauses to give other writes priority. */
   async #rest(startedMs: number): Promise<void> {
-    const busy = this.#recentCommits > 0;
-    this.#recentCommits = 0;
+    const busy = this.#router.commits > this.#commitsAtPage;
+    this.#commitsAtPage = this.#router.commits;
     if (busy) await this.#pause(PAUSE_FACTOR * (this.#parts.env.clock.monotonicMs() - startedMs));
     else await nextTurn(this.#parts.env.timers);
   }
@@ -303,7 +326,7 @@ export class Materializer implements TableMaterializer {
     }
     if (this.#stopped) return;
     this.#policies = policies;
-    this.#watermarkMs = Number.NEGATIVE_INFINITY;
+    this.#schedule.expedite();
   }
 
   async #applyChanges(file: TableSink): Promise<void> {
@@ -346,6 +369,7 @@ export class Materializer implements TableMaterializer {
     }
     await this.#write(file, batch);
     if (this.#stale.size === 0 && !this.#stopped) this.#applied = noted;
+    this.#progress.notify();
   }
 
   /** A table keeps applying changes while its replica catches up. But it serves no queries until it has reached a moment at which the
@@ -394,6 +418,7 @@ export class Materializer implements TableMaterializer {
     }
     if (batch.size === 0 && this.problem === null) return;
     await file.write(batch.rows, batch.gone, this.#watermarkWithExpiry(), this.#bound.stored);
+    this.#schedule.noteRows();
     const keys = batch.keys.map(({ key }) => key);
     for (const key of keys) this.#stale.delete(key);
     const wasHealthy = this.isReady && this.problem === null;
@@ -417,7 +442,7 @@ export class Materializer implements TableMaterializer {
 
   /** Waits for a change. Also saves the table's position before the log is truncated past it. */
   async #idle(file: TableSink): Promise<void> {
-    await this.#pause(WATERMARK_MS, true);
+    if (this.#applied === this.#noted) await this.#wakeup.wait();
     if (this.#changes.isWaiting || !this.#changes.reachesBack()) return;
     const noted = this.#noted;
     const { keys, seen } = await this.#take(file);
@@ -428,9 +453,8 @@ export class Materializer implements TableMaterializer {
   }
 
   async #writeWatermarkIfDue(file: TableSink): Promise<void> {
-    const nowMs = this.#parts.env.clock.monotonicMs();
-    if (nowMs - this.#watermarkMs < WATERMARK_MS) return;
-    this.#watermarkMs = nowMs;
+    if (!this.#schedule.isDue) return;
+    this.#schedule.noteWatermark();
     await file.write([], [], this.#watermark());
     this.#bound.rebase(this.#seen);
   }
@@ -443,8 +467,7 @@ export class Materializer implements TableMaterializer {
     return this.#lastWatermark;
   }
 
-  /** @param untilRoused whether `rouse` ends the pause early; otherwise only a stop does */
-  async #pause(ms: number, untilRoused = false): Promise<void> {
-    if (!this.#stopped) await (untilRoused ? this.#wakeup : this.#stopping).waitAtMost(this.#parts.env.timers, ms);
+  async #pause(ms: number): Promise<void> {
+    if (!this.#stopped) await this.#stopping.waitAtMost(this.#parts.env.timers, ms);
   }
 }

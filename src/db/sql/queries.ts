@@ -6,15 +6,7 @@ import { pollUntil } from "../../runtime/async/timeout.ts";
 import type { Env, Timer } from "../../runtime/env/env.ts";
 import { Semaphore } from "../../storage/mutex.ts";
 import { joinLate } from "../consistency/staleness.ts";
-import {
-  type LiveEvent,
-  type LiveQuery,
-  type Query,
-  type QueryResult,
-  TableMissing,
-  type TableStatus,
-  type TimedBound,
-} from "./api.ts";
+import { type LiveEvent, type LiveQuery, type Query, type QueryResult, TableMissing, type TableStatus } from "./api.ts";
 import type { Engine, EngineQuery } from "./backend.ts";
 import { CONCURRENT_RERUNS, LiveQueryLimits } from "./live-query-limits.ts";
 import { rowsSeen, sees, seesProgress } from "./row-security.ts";
@@ -63,29 +55,49 @@ export class Queries {
   }
 
   async run(query: Query): Promise<QueryResult> {
-    await this.#untilReady(query);
-    const run = (): Promise<QueryResult> => this.#withEngine(query, (engine, request) => engine.run(request));
-    return query.bound ? this.#runBounded(query, query.bound, run) : run();
+    return this.#whenCurrent(query, async (late) => {
+      const result = await this.#withEngine(query, (engine, request) => engine.run(request));
+      return query.bound ? { ...result, late } : result;
+    });
   }
 
-  /** Only SQLite can tell a table from a column, so this waits for every table whose name is a word of the statement. */
-  async #runBounded(query: Query, bound: TimedBound, run: () => Promise<QueryResult>): Promise<QueryResult> {
-    const { words } = readStatement(query.sql, query.params);
+  /** Calls `run` when the tables meet the query's bound and session. Only SQLite can tell a table from a column, so this waits for every
+   *  table whose name is a word of the statement. */
+  async #whenCurrent<T>(query: Query, run: (late: readonly string[]) => Promise<T>): Promise<T> {
+    const words = query.bound || query.session ? readStatement(query.sql, query.params).words : null;
     const reached = new Map<TableMaterializer, readonly string[]>();
-    // Another version of a table may take over meanwhile.
+    // Another version of a table may take over meanwhile, so `run` begins in the same turn as the last check.
     for (;;) {
-      const named = this.#tables.answering.filter(({ table }) => words.has(table.table) && sees(query.reads, table));
-      const left = named.filter((materializer) => !reached.has(materializer));
-      if (left.length === 0) break;
-      await Promise.all(left.map(async (materializer) => reached.set(materializer, await materializer.reach(bound))));
+      await this.#untilReady(query);
+      const named = words ? this.#tables.answering.filter(({ table }) => words.has(table.table)) : [];
+      const left = named.filter((materializer) => !reached.has(materializer) && sees(query.reads, materializer.table));
+      if (left.length === 0) return run(joinLate([...reached.values()]));
+      await Promise.all(left.map(async (table) => reached.set(table, await this.#reach(table, query))));
     }
-    await this.#untilReady(query);
-    return { ...(await run()), late: joinLate([...reached.values()]) };
   }
 
-  async subscribe(query: Query): Promise<LiveQuery> {
+  /** Returns the owners that the bound has left out. */
+  async #reach(materializer: TableMaterializer, { bound, session }: Query): Promise<readonly string[]> {
+    try {
+      const [late = []] = await Promise.all([
+        bound && materializer.reach(bound),
+        session && materializer.reachSession(session),
+      ]);
+      return late;
+    } catch (error) {
+      const { table } = materializer.table;
+      const isReplaced = this.#tables.answering.some((other) => other !== materializer && other.table.table === table);
+      if (isReplaced) return [];
+      throw error;
+    }
+  }
+
+  subscribe(query: Query): Promise<LiveQuery> {
+    return this.#whenCurrent(query, () => this.#subscribe(query));
+  }
+
+  async #subscribe(query: Query): Promise<LiveQuery> {
     const { words } = readStatement(query.sql, query.params);
-    await this.#untilReady(query);
     const leave = this.#limits.take(query, this.tables());
     const id = ++this.#lastLive;
     let followed: readonly (EngineQuery["tables"][number] & { readonly stop: () => void })[] = [];

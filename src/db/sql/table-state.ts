@@ -2,9 +2,8 @@ import type { Policies } from "../../core/conflicts/policy.ts";
 import { ProblemError } from "../../kernel/problem-error.ts";
 import type { ExpiredKeys, ReplicaApi } from "../../replica/api.ts";
 import type { Env } from "../../runtime/env/env.ts";
-import type { RowKey } from "../../storage/store.ts";
 import { notMet } from "../consistency/staleness.ts";
-import type { TableState, TimedBound } from "./api.ts";
+import type { TableState, TimedBound, TimedSession } from "./api.ts";
 import type { KeptTable, TableFiles, TableSink } from "./backend.ts";
 
 // The interface and the status of a materialized table, alike with and without a home.
@@ -16,14 +15,14 @@ export interface TableMaterializer extends Omit<TableState, "state"> {
   readonly isReady: boolean;
   /** True while the table is not ready only because it has yet to apply what its replica has received while catching up. */
   readonly isCatchingUp?: boolean;
-  /** Called when a record of this node's replica was committed or has expired. */
-  note(key: RowKey): void;
   /** Called when the control state has changed. */
   wake(): void;
   /** Called if the table's file can't be read: the table is then built again. */
   damage(): void;
   /** Waits until the rows meet the bound, and returns the owners that were left out. Throws 504 `staleness-not-met`. */
   reach(bound: TimedBound): Promise<readonly string[]>;
+  /** Waits until the rows include the writes of the session. Throws 504 `session-not-met`. */
+  reachSession(session: TimedSession): Promise<void>;
   stop(): Promise<void>;
 }
 
@@ -33,7 +32,17 @@ export type OnChange = (materializer: TableMaterializer, keys?: readonly string[
 export interface MaterializerParts {
   readonly replica: Pick<
     ReplicaApi,
-    "changes" | "scan" | "read" | "conflicts" | "buckets" | "owners" | "watermarks" | "summaries" | "readiness"
+    | "changes"
+    | "scan"
+    | "read"
+    | "conflicts"
+    | "buckets"
+    | "owners"
+    | "watermarks"
+    | "summaries"
+    | "readiness"
+    | "subscribe"
+    | "waitFor"
   > & {
     readonly ends: Pick<ExpiredKeys, "nowMs" | "between">;
     /** Brings all records to their place in the file that `TableSink.copy` reads. */

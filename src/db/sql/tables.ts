@@ -4,7 +4,6 @@ import { sorted } from "../../core/metadata/state.ts";
 import type { AgreedTable } from "../../core/metadata/tables.ts";
 import { KeyIndex } from "../../kernel/key-index.ts";
 import type { RuleRanges } from "../../kernel/key-ranges.ts";
-import type { ReplicaApi } from "../../replica/api.ts";
 import type { Env } from "../../runtime/env/env.ts";
 import { Mutex } from "../../storage/mutex.ts";
 import type { TableStatus } from "./api.ts";
@@ -15,7 +14,7 @@ import { type MaterializerParts, type OnChange, stateOf, type TableMaterializer 
 // Reconciles this node's materialized tables with the declarations in the control plane.
 
 export interface TablesParts {
-  readonly replica: MaterializerParts["replica"] & Pick<ReplicaApi, "subscribe">;
+  readonly replica: MaterializerParts["replica"];
   readonly policies: Pick<Policies, "of" | "fingerprintOf">;
   readonly plane: { readonly state: Pick<ControlState, "tables"> | null; onChange(listener: () => void): () => void };
   readonly env: Pick<Env, "clock" | "timers" | "log">;
@@ -53,7 +52,6 @@ export class Tables {
   readonly #rowListeners = new Map<string, KeyIndex<() => void>>();
   readonly #stopFollowing: () => void;
   #wanted: Wanted | null = null;
-  #unsubscribe: (() => void) | null = null;
 
   constructor(parts: TablesParts) {
     this.#parts = parts;
@@ -121,9 +119,8 @@ export class Tables {
 
   async stop(): Promise<void> {
     this.#stopFollowing();
-    this.#unsubscribe?.();
     await this.#mutex.run(async () => {
-      for (const { now, before } of this.#kept.values()) await Promise.all([now.stop(), before?.stop()]);
+      await Promise.all([...this.#kept.values()].flatMap(({ now, before }) => [now.stop(), before?.stop()]));
     });
   }
 
@@ -141,7 +138,6 @@ export class Tables {
   }
 
   async #reconcile(declared: Wanted, isFirst: boolean): Promise<void> {
-    if (declared.size > 0) this.#subscribe();
     if (isFirst) await this.#parts.files.keepOnly([...declared.values()]);
     for (const [name, { now, before }] of this.#kept) {
       const table = declared.get(name);
@@ -157,9 +153,6 @@ export class Tables {
     }
     for (const [name, table] of declared)
       if (!this.#kept.has(name)) this.#kept.set(name, { now: this.#begin(table), before: null });
-    if (this.#kept.size > 0) return;
-    this.#unsubscribe?.();
-    this.#unsubscribe = null;
   }
 
   #begin(table: KeptTable): TableMaterializer {
@@ -194,16 +187,5 @@ export class Tables {
 
   #notify(name: string): void {
     for (const listener of this.#listeners) listener(name);
-  }
-
-  /** Listens to commits only while there are tables. */
-  #subscribe(): void {
-    this.#unsubscribe ??= this.#parts.replica.subscribe((event) => {
-      if (event.kind !== "committed") return;
-      for (const { now, before } of this.#kept.values()) {
-        now.note(event.key);
-        before?.note(event.key);
-      }
-    });
   }
 }

@@ -30,7 +30,6 @@ function keep(
     new Map(files.rowsOf(TABLE).map(({ key, values }) => [key, String(values[0])]));
   const changed = (one: TableMaterializer): void => onChange(one, rows());
   const keeper = new Materializer({ replica, policies, env: node.env, files, onChange: changed }, TABLE);
-  replica.subscribe((event) => event.kind === "committed" && keeper.note(event.key));
   return { keeper, files };
 }
 

@@ -50,6 +50,18 @@ it.each([
       await c.kernel.sleep(1_000);
       expect(again.map(keysOf)).toEqual([[], both]);
 
+      // A session that has made an invitation has its rows.
+      c.cutRegion("us");
+      const invited = await admin("POST /v1/ops/b/members/red", adding("ida"));
+      const headers = {
+        ...bearer(issuer.token("ida")),
+        "starling-session": invited.headers.get("starling-session") ?? "",
+      };
+      const inSession = clientAt(c, "us1")("POST /v1/query?timeoutMs=4000", { sql: "SELECT * FROM t" }, headers);
+      await c.kernel.sleep(300);
+      c.heal();
+      expect((await inSession).json.rows).toHaveLength(both.length);
+
       // A bound on staleness holds for the invitation, too.
       c.cutRegion("us");
       await admin("POST /v1/ops/b/members/red", adding("bob"));

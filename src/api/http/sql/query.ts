@@ -2,6 +2,7 @@ import { z } from "@hono/zod-openapi";
 import { parse } from "lossless-json";
 import {
   BOUND_MS,
+  bucketsOfQuery,
   type Context,
   check,
   type LiveQuery,
@@ -12,6 +13,7 @@ import {
   type QueryResult,
   ResultMemory,
   type SqlValue,
+  sessionOfQuery,
   sizeOfRows,
 } from "../../../db/api.ts";
 import { InputError } from "../../../kernel/assert.ts";
@@ -22,6 +24,7 @@ import { checkType, readJsonBytes } from "../../listener/body.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";
 import { heldBody } from "../../listener/stalled-clients.ts";
 import { type Api, addLate, baseHeaders } from "../handler/api.ts";
+import { beforeQuery } from "../handler/set-reads.ts";
 import { eventStream, eventText, HEARTBEAT_MS } from "../handler/sse.ts";
 import { BOUND_PARAMETERS, contextOf } from "../request/context.ts";
 import { eventOf, jsonOf, linesOf, type Piece, piecesOf } from "./result-text.ts";
@@ -30,7 +33,7 @@ const BODY = { bytes: 2 ** 20, slug: "body-too-large", setting: "of this call" }
 const NO_SCALAR = "a parameter is a text, a number, a boolean or null: give each element of a list its own ?";
 const NDJSON = "application/x-ndjson";
 
-export const QUERY_PARAMETERS: readonly string[] = ["live", ...BOUND_PARAMETERS, "timeoutMs"];
+export const QUERY_PARAMETERS: readonly string[] = ["live", "r", ...BOUND_PARAMETERS, "timeoutMs"];
 
 export const queryRequest = z.strictObject({
   sql: z.string(),
@@ -44,18 +47,24 @@ export async function postQuery(api: Api, call: HttpRequest): Promise<Response> 
   checkParameters(parameters, QUERY_PARAMETERS);
   const accept = call.headers.get("accept") ?? "";
   const isLive = parameters.has("live") || accept.includes("text/event-stream");
-  const bound = boundOf(contextOf(call, parameters), isLive);
+  const context = contextOf(call, parameters);
+  const bound = boundOf(context, isLive);
   const { sql, params } = statementOf(await bodyOf(call));
   const { queries } = api;
   if (!queries) throw new InputError("no-queries", "this node keeps no tables: send the query to another node");
   await mustBeReadable(api, true);
-  const query: Query = {
+  const statement: Query = {
     sql,
     params,
     // Checked each time, because a right may be withdrawn while a live query runs.
     reads: (bucket) => call.caller.keyRanges("read", bucket),
     bound,
   };
+  const query: Query = { ...statement, session: await sessionOfQuery(api, context, statement) };
+  if (query.session) {
+    const terms = { ...context, readLevel: "session", keepsDefaultLevel: false, bound: undefined };
+    await beforeQuery(api, call, terms, () => bucketsOfQuery(api, query));
+  }
   if (isLive) return eventStream(api, call, liveBody(api, await queries.subscribe(query)));
   const isLines = accept.includes(NDJSON);
   const result = await queries.run(query);
@@ -85,11 +94,11 @@ export function statementOf(json: Uint8Array): Pick<Query, "sql" | "params"> {
   return { sql, params: values.map((value, i) => exact(value, digits.params[i])) };
 }
 
-function boundOf({ bound, timeoutMs }: Context, isLive: boolean): Query["bound"] {
-  if (!bound && timeoutMs !== undefined)
+function boundOf({ bound, timeoutMs, session, readLevel }: Context, isLive: boolean): Query["bound"] {
+  if (!bound && (session === undefined || readLevel === "node") && timeoutMs !== undefined)
     throw new InputError(
       "bad-parameter",
-      "timeoutMs says how long a query waits for maxStaleness, and this one has none",
+      "timeoutMs says how long a query waits for its session or for maxStaleness, and this one waits for neither",
     );
   if (bound && isLive)
     throw new InputError("bad-parameter", "a live query takes no maxStaleness: it sends each change when it arrives");

@@ -23,10 +23,10 @@ export function queryRoutes(api: Api): Route[] {
       right: "read keys",
       response: "sql.result",
       summary:
-        "Runs a SQLite SELECT over the tables of buckets that you may read. With ?live, or as an event stream, the response is a `snapshot` and then `changes`: remove the rows that a change names, then insert the new rows at their positions, in order",
+        "Runs a SQLite SELECT over the tables of buckets that you may read. The rows include the writes of Starling-Session, unless r=node; r=session is the only other level. With ?live, or as an event stream, the response is a `snapshot` and then `changes`: remove the rows that a change names, then insert the new rows at their positions, in order",
       query: QUERY_PARAMETERS,
       responseHeaders: ["Starling-Late"],
-      headers: ["Accept"],
+      headers: ["Accept", "Starling-Session"],
       body: { [JSON_BODY]: queryRequest },
       answers: {
         200: "columns and rows",
@@ -34,7 +34,7 @@ export function queryRoutes(api: Api): Route[] {
         421: "`lives-elsewhere`",
         413: "`query-too-long`, `too-many-rows`, `too-heavy`: the query was stopped",
         503: "`table-building`, `table-waits`, `no-keeper`, `too-many-queries`",
-        504: "`staleness-not-met`: `late` names the members",
+        504: "`session-not-met`; `staleness-not-met`: `late` names the members",
       },
       types: [JSON_BODY, "application/x-ndjson", "text/event-stream"],
       events: { "text/event-stream": "sql.event" },

@@ -8,6 +8,7 @@ import { withTimeout } from "../../../runtime/async/timeout.ts";
 import type { Config } from "../../../runtime/config/types.ts";
 import type { Env } from "../../../runtime/env/env.ts";
 import { LinkError } from "../../../runtime/transport/link.ts";
+import { encodeSeen } from "../../tokens/vector-codec.ts";
 import type { LiveQuery, QueriesApi, Query, QueryResult, Reads, TableStatus } from "../api.ts";
 import type { KeptTable } from "../backend.ts";
 import { LiveQueryLimits } from "../live-query-limits.ts";
@@ -105,6 +106,7 @@ export class ClusterQueries implements QueriesApi {
       sql: query.sql,
       params: query.params,
       ...(query.bound && { bound: query.bound }),
+      ...(query.session && { session: { ...query.session, seen: encodeSeen(query.session.seen) } }),
       buckets: all.flatMap(({ bucket, ranges }) => (ranges === null ? [bucket] : [])),
       parts: all.flatMap(({ bucket, ranges }) => (ranges?.length ? [{ bucket, ranges }] : [])),
     };

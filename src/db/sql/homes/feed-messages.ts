@@ -1,11 +1,13 @@
 import { z } from "zod";
+import { MAX } from "../../../core/metadata/schemas.ts";
 import { InputError } from "../../../kernel/assert.ts";
 import { EMPTY_BYTES } from "../../../kernel/bytes.ts";
 import { ProblemError } from "../../../kernel/problem-error.ts";
 import type { Unavailable } from "../../../replica/api.ts";
 import type { Channel, Message } from "../../../runtime/transport/channels.ts";
 import { count, decodeBody, encodeBody, parseBody } from "../../../runtime/transport/frames.ts";
-import type { SqlValue } from "../api.ts";
+import { decodeSeen, encodeSeen } from "../../tokens/vector-codec.ts";
+import type { SqlValue, TimedBound, TimedSession } from "../api.ts";
 import { sizeOf } from "../change-batch.ts";
 import type { TableRow } from "../rows.ts";
 
@@ -24,9 +26,26 @@ const row = z.object({ key: z.string(), values: sqlValues, conflict: z.boolean()
 
 export const boundSchema = z.object({ maxMs: count, without: count, timeoutMs: count });
 
-/** A table replica asks a holder to report when the rows that the holder has sent meet this staleness bound. */
-export const barrierSchema = z.object({ id: count, bound: boundSchema });
-export type Barrier = z.infer<typeof barrierSchema>;
+/** What the rows must meet: a staleness bound, or the shard's part of a session. */
+export type Freshness = { readonly bound: TimedBound } | { readonly session: TimedSession };
+
+/** A table replica asks a holder to report when the rows that the holder has sent are this fresh. */
+export type Barrier = { readonly id: number } & Freshness;
+
+const barrierSchema = z.object({ id: count, bound: boundSchema });
+
+/** Each barrier has a bound on the wire. For a session, the bound leaves out all owners, and the body has the session's vectors. */
+export function barrierMessage(barrier: Barrier): Message {
+  if ("bound" in barrier) return { head: barrier };
+  const { seen, timeoutMs } = barrier.session;
+  return { head: { id: barrier.id, bound: { maxMs: 0, without: MAX.owners, timeoutMs } }, bytes: encodeSeen(seen) };
+}
+
+/** Throws InputError if the message is malformed. */
+export function barrierIn({ head, bytes }: Message): Barrier {
+  const { id, bound } = parseBody(barrierSchema, head);
+  return bytes?.length ? { id, session: { seen: decodeSeen(bytes), timeoutMs: bound.timeoutMs } } : { id, bound };
+}
 
 /** The wire form of a refusal. `late` is the member of that name in a `staleness-not-met` problem. */
 export const refusalShape = {
@@ -42,6 +61,8 @@ export function refusalOf(error: InputError | Unavailable): Refusal {
 }
 
 export function errorOf({ slug, message, late }: Refusal): InputError {
+  // The numbers of the missing partitions have a meaning only at the node that is missing them.
+  if (slug === "session-not-met") return new ProblemError(slug, message, { members: { missing: [] } });
   return late ? new ProblemError(slug, message, { members: { late } }) : new InputError(slug, message);
 }
 

@@ -68,12 +68,16 @@ export class Feed implements TableSink {
     this.#end(reason);
   }
 
-  /** Responds after the rows that the bound requires have been sent. There is no response only if the feed has ended. */
-  async barrier({ id, bound }: Barrier): Promise<void> {
+  /** Responds after the rows that the barrier requires have been sent. There is no response only if the feed has ended. */
+  async barrier(barrier: Barrier): Promise<void> {
     await this.#begun;
+    const { id } = barrier;
+    const materializer = this.#materializer;
+    if (!materializer) return;
     try {
-      const late = await this.#materializer?.reach(bound);
-      if (late) await this.#send({ kind: "reached", id, late, refusal: null });
+      if ("session" in barrier) await materializer.reachSession(barrier.session);
+      const late = "bound" in barrier ? await materializer.reach(barrier.bound) : [];
+      await this.#send({ kind: "reached", id, late, refusal: null });
     } catch (error) {
       if (!(error instanceof InputError || error instanceof Unavailable)) throw error;
       await this.#send({ kind: "reached", id, late: [], refusal: refusalOf(error) });
@@ -92,7 +96,6 @@ export class Feed implements TableSink {
     const materializer = this.#isEnded ? null : new Materializer({ ...parts, replica, files, onChange }, table);
     this.#materializer = materializer;
     this.#begin();
-    stops.push(replica.subscribe((event) => event.kind === "committed" && materializer?.note(event.key)));
     stops.push(plane.onChange(() => materializer?.wake()));
     const reason = await endRequested;
     for (const stop of stops) stop();

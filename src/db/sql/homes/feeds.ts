@@ -11,7 +11,8 @@ import { checkWatermark } from "../watermarks.ts";
 import { Feed, type FeedParts, reasonOf } from "./feed.ts";
 import {
   type Barrier,
-  barrierSchema,
+  barrierIn,
+  barrierMessage,
   bodyOf,
   type FeedMessage,
   nextFeedMessage,
@@ -107,7 +108,7 @@ export class Feeds {
 
 async function receiveBarriers(channel: Channel, feed: Feed): Promise<void> {
   try {
-    for (;;) void feed.barrier(parseBody(barrierSchema, (await channel.next()).head));
+    for (;;) void feed.barrier(barrierIn(await channel.next()));
   } catch (error) {
     feed.end(reasonOf(error));
   }
@@ -128,5 +129,5 @@ function sourceOn(node: string, channel: Channel, handler: FeedHandler): FeedSou
       return reasonOf(error);
     }
   };
-  return { node, ended: listen(), barrier: (head) => channel.send({ head }), end };
+  return { node, ended: listen(), barrier: (barrier) => channel.send(barrierMessage(barrier)), end };
 }

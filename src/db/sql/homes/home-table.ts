@@ -3,7 +3,7 @@ import type { Home } from "../../../core/metadata/homes.ts";
 import { Signal } from "../../../runtime/async/signal.ts";
 import type { Env } from "../../../runtime/env/env.ts";
 import { joinLate } from "../../consistency/staleness.ts";
-import type { TimedBound } from "../api.ts";
+import type { TimedBound, TimedSession } from "../api.ts";
 import { type KeptTable, TableDamaged, type TableFiles } from "../backend.ts";
 import type { OnChange, TableMaterializer } from "../table-state.ts";
 import { reasonOf } from "./feed.ts";
@@ -75,13 +75,14 @@ export class HomeTable implements TableMaterializer {
     return this.#shards.reduce((sum, { reported }) => sum + reported[figure], 0);
   }
 
-  /** Does nothing: the commits that are reported here never contain records of a home. */
-  note(): void {}
-
   wake(): void {}
 
   async reach(bound: TimedBound): Promise<readonly string[]> {
     return joinLate(await Promise.all(this.#shards.map((shard) => shard.reach(bound))));
+  }
+
+  async reachSession(session: TimedSession): Promise<void> {
+    await Promise.all(this.#shards.map((shard) => shard.reachSession(session)));
   }
 
   damage(): void {

@@ -8,6 +8,7 @@ import type { Channel, Message } from "../../../runtime/transport/channels.ts";
 import { count, encodeBody } from "../../../runtime/transport/frames.ts";
 import { type Codec, callOnChannel, inBytes, inHead, serveOnChannel } from "../../../runtime/transport/rpc.ts";
 import { NoMemory } from "../../request-budget.ts";
+import { decodeSeen } from "../../tokens/vector-codec.ts";
 import { type LiveQuery, type Query, type QueryResult, TableMissing, type TableState } from "../api.ts";
 import type { Queries } from "../queries.ts";
 import { boundSchema, errorOf, progressShape, refusalOf, refusalShape, sqlValues } from "./feed-messages.ts";
@@ -24,6 +25,8 @@ const statementSchema = z.object({
   /** The buckets of which the caller may read only some keys. */
   parts: z.array(z.object({ bucket: z.string(), ranges: rangesSchema })).default([]),
   bound: boundSchema.optional(),
+  /** `seen` is the result of `encodeSeen`. */
+  session: z.object({ seen: z.custom<Uint8Array>((seen) => seen instanceof Uint8Array), timeoutMs: count }).optional(),
 });
 export type SentStatement = z.infer<typeof statementSchema>;
 
@@ -65,7 +68,9 @@ export function serveStatements(
   const queryOf = (first: Message, from: string): Query => {
     const statement = RUN.request.decode(first);
     const { sql, params, bound } = statement;
-    return { sql, params, bound, reads: (bucket) => (mayPass(bucket, from) ? keysSent(statement, bucket) : []) };
+    const session = statement.session && { ...statement.session, seen: decodeSeen(statement.session.seen) };
+    const reads: Query["reads"] = (bucket) => (mayPass(bucket, from) ? keysSent(statement, bucket) : []);
+    return { sql, params, bound, session, reads };
   };
   links.serve(RUN.channel, (channel, first, from) =>
     orRefuse(channel, async () => {

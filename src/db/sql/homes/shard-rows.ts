@@ -2,15 +2,16 @@ import { holdersOf, type Shard } from "../../../cluster/placement/shard-map.ts";
 import type { Shards } from "../../../cluster/placement/shards/shards.ts";
 import type { ControlState } from "../../../core/metadata/state.ts";
 import { assertNever } from "../../../kernel/assert.ts";
-import { withTimeout } from "../../../runtime/async/timeout.ts";
+import { pollUntil, withTimeout } from "../../../runtime/async/timeout.ts";
 import type { Env, Timer } from "../../../runtime/env/env.ts";
 import { FeedFailover } from "../../router/feed-failover.ts";
-import type { TimedBound } from "../api.ts";
+import type { TimedBound, TimedSession } from "../api.ts";
 import type { KeptTable } from "../backend.ts";
+import { seenInShard, sessionIsLate } from "../sessions.ts";
 import { tableIsLate } from "../table-state.ts";
 import { seenOf, watermarkFrom } from "../watermarks.ts";
 import { reasonOf } from "./feed.ts";
-import { errorOf, type FeedMessage } from "./feed-messages.ts";
+import { errorOf, type FeedMessage, type Freshness } from "./feed-messages.ts";
 import type { FeedSource, Feeds } from "./feeds.ts";
 import type { FeedProgress } from "./progress.ts";
 import type { SharedFile } from "./shared-file.ts";
@@ -53,7 +54,7 @@ export class ShardRows {
   #isSilent = false;
   #lastReason = "no holder has responded yet";
   /** The callbacks that wait for responses to barriers, by barrier id. */
-  readonly #barriers = new Map<number, (reached: Reached) => void>();
+  readonly #barriers = new Map<number, (reached: Reached | null) => void>();
   #lastBarrier = 0;
   /** True if the rows are a consistent snapshot of the shard. */
   isConsistent = false;
@@ -95,17 +96,41 @@ export class ShardRows {
 
   /** Implements `TableMaterializer.reach` for this shard's rows. */
   async reach(bound: TimedBound): Promise<readonly string[]> {
+    const late = await this.#barrier({ bound }, bound.timeoutMs);
+    if (!late) throw tableIsLate(this.#options.table, bound, this.#noResponse);
+    return late;
+  }
+
+  /** Implements `TableMaterializer.reachSession` for this shard's rows. If the holder is lost, the next one gets the remaining time. */
+  async reachSession(session: TimedSession): Promise<void> {
+    const { env, table } = this.#options;
+    const seen = seenInShard(session.seen, this.#shard.number);
+    const untilMs = env.clock.monotonicMs() + session.timeoutMs;
+    const leftMs = (): number => Math.max(0, Math.ceil(untilMs - env.clock.monotonicMs()));
+    while (await pollUntil(env, () => this.#isStreaming || this.#failover.isStopped, leftMs())) {
+      if (this.#failover.isStopped || !this.#failover.feed) break;
+      const timeoutMs = leftMs();
+      if (await this.#barrier({ session: { seen, timeoutMs } }, timeoutMs)) return;
+      if (leftMs() === 0) break;
+    }
+    throw sessionIsLate(table, session, this.#noResponse);
+  }
+
+  get #noResponse(): string {
+    return `gets no response from a holder of shard ${this.#shard.name}`;
+  }
+
+  /** Waits until the holder has sent all rows that are required, and returns the owners that it left out. Null if it doesn't respond. */
+  async #barrier(freshness: Freshness, timeoutMs: number): Promise<readonly string[] | null> {
     const source = this.#failover.feed;
+    if (!source) return null;
     const id = ++this.#lastBarrier;
-    const response = new Promise<Reached>((resolve) => this.#barriers.set(id, resolve));
-    source?.barrier({ id, bound });
-    const reached =
-      source &&
-      (await withTimeout(this.#options.env.timers, bound.timeoutMs + RESPONSE_GRACE_MS, response, () => null));
+    const response = new Promise<Reached | null>((resolve) => this.#barriers.set(id, resolve));
+    source.barrier({ id, ...freshness });
+    const reached = await withTimeout(this.#options.env.timers, timeoutMs + RESPONSE_GRACE_MS, response, () => null);
     this.#barriers.delete(id);
     // After a failover, another holder may have sent older rows in the meantime.
-    if (!reached || this.#failover.feed !== source)
-      throw tableIsLate(this.#options.table, bound, `gets no response from a holder of shard ${this.#shard.name}`);
+    if (!reached || this.#failover.feed !== source) return null;
     if (reached.refusal) throw errorOf(reached.refusal);
     return reached.late;
   }
@@ -137,6 +162,7 @@ export class ShardRows {
   #disconnected(): number {
     const delayMs = this.#isStreaming ? 0 : RETRY_MS;
     this.#isStreaming = false;
+    for (const resolve of this.#barriers.values()) resolve(null);
     this.#startSilenceTimer();
     return delayMs;
   }
