@@ -28,6 +28,11 @@ export class Starling {
     return this.#transport.session;
   }
 
+  /** The option of `connect`, which queries follow, too. */
+  get evenIfOlder(): boolean | undefined {
+    return this.#transport.options.evenIfOlder;
+  }
+
   /** Returns a client with a separate session, for example for each user of a server. */
   withSession(token?: string): Starling {
     return new Starling(this.#transport.fork(token));

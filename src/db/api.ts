@@ -129,6 +129,7 @@ export {
   type TableStatus,
 } from "./sql/api.ts";
 export { ResultMemory, sizeOfRows, sizeOfValues } from "./sql/result-memory.ts";
+export { bucketsOfQuery, sessionOfQuery } from "./sql/sessions.ts";
 export { noStreamMemory, type Page } from "./stream-memory.ts";
 export { etag, listsAllValues, matchesView, parseTags, type ViewName, whyTooWeak } from "./tokens/etag.ts";
 export { stamped, stampOf } from "./tokens/follower-sessions.ts";

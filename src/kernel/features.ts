@@ -35,6 +35,8 @@ export const FEATURES = {
   fieldPolicies: 7,
   /** A column of a [table](docs/build/queries.md) can come from a segment of the key. */
   segmentColumns: 7,
+  /** A cluster can have more than 32 [tables](docs/build/queries.md). */
+  manyTables: 7,
   /** A [home](docs/concepts/homes.md) can keep keys together by another segment than the first. */
   segmentGroups: 7,
   /** A cluster can refuse writes to [buckets](docs/concepts/buckets.md) that nobody has declared or created. */

@@ -41,6 +41,7 @@ import {
   joinTokenSchema,
   keyReferenceSchema,
   limitsOfSchema,
+  MANY_BYTES_MAX,
   MANY_MAX,
   MAX,
   memberSchema,
@@ -63,6 +64,7 @@ import { agreedTextSchema, TEXTS_BYTES_MAX, TEXTS_MAX } from "./texts.ts";
 export const COMMAND_BYTES_MAX = 131_072;
 export const STATE_BYTES_MAX: number =
   7 * 2 ** 20 +
+  MANY_BYTES_MAX +
   MAX.roles * (10_240 + MAX.roleHistoryBytes) +
   FOLLOWERS_MAX * 512 +
   EXEMPT_BYTES_MAX +

@@ -97,7 +97,7 @@ export async function meetSession(
 
 /** Waits until this replica has these parts of a session. Throws 504 `session-not-met` with what is missing. */
 export async function mustHaveSeen(
-  local: LocalShard,
+  local: { readonly replica: Pick<LocalShard["replica"], "waitFor" | "owners"> },
   wanted: readonly PartitionSeen[],
   timeoutMs: number = SESSION_MS,
 ): Promise<void> {
@@ -159,7 +159,7 @@ export async function mustBeBeforeSwitch(local: LocalShard, bucket: string, time
 }
 
 /** Session tokens leave out data that every owner had. A node whose disk was rolled back may still be missing that data. */
-function mustHaveEndedRuns({ replica }: LocalShard): void {
+function mustHaveEndedRuns({ replica }: { readonly replica: Pick<LocalShard["replica"], "owners"> }): void {
   const { endedRuns } = replica.owners;
   if (endedRuns.isMissingEntries) endedRuns.verify();
   if (endedRuns.isMissingEntries)

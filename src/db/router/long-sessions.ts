@@ -2,7 +2,7 @@ import { VersionVector } from "../../../crdt/index.ts";
 import { EVERYWHERE, type Shard, shardNumbered } from "../../cluster/placement/shard-map.ts";
 import type { HeldShard } from "../../cluster/placement/shards/held-shard.ts";
 import { InputError, present } from "../../kernel/assert.ts";
-import { EMPTY_BYTES, Reader, Writer } from "../../kernel/bytes.ts";
+import { EMPTY_BYTES } from "../../kernel/bytes.ts";
 import { LruMap } from "../../kernel/lru-map.ts";
 import { isSummary, levelOf, type PartitionSeen, randomOfActor, Unavailable } from "../../replica/api.ts";
 import { within } from "../../runtime/async/timeout.ts";
@@ -13,11 +13,11 @@ import { restamped } from "../tokens/follower-sessions.ts";
 import { joinSeen } from "../tokens/join-seen.ts";
 import {
   byShardNumber,
+  decodeSeen,
+  encodeSeen,
   isSummaryOfAnyShard,
-  readSeen,
   renumbered,
   SHARD_PARTITIONS,
-  writeSeen,
 } from "../tokens/vector-codec.ts";
 
 // Keeps session tokens short by dropping *settled* writes, which every holder of their shard has. Only a holder knows which writes these
@@ -59,8 +59,8 @@ export class LongSessions {
   constructor(local: LocalShard) {
     this.#local = local;
     local.placement?.shardRpc.serve(KIND, async (held, channel, { head, bytes }) => {
-      const { left, isStuck } = await unsettledAt(held, seenIn(bytes), head === true);
-      channel.send({ head: isStuck, bytes: bytesOf(left), isLast: true });
+      const { left, isStuck } = await unsettledAt(held, decodeSeen(bytes ?? EMPTY_BYTES), head === true);
+      channel.send({ head: isStuck, bytes: encodeSeen(left), isLast: true });
     });
   }
 
@@ -147,13 +147,13 @@ export class LongSessions {
   }
 
   async #queryHolder(shard: Shard, seen: readonly PartitionSeen[], waits: boolean): Promise<Unsettled> {
-    const request = { kind: KIND, head: waits, bytes: bytesOf(seen), isLast: true, mayRepeat: true };
+    const request = { kind: KIND, head: waits, bytes: encodeSeen(seen), isLast: true, mayRepeat: true };
     const reached = await present(this.#local.placement, "a node with homes has a placement").shardRpc.call(
       shard,
       request,
     );
     if (reached.here) return unsettledAt(reached.here, seen, waits);
-    return { left: seenIn(reached.first.bytes), isStuck: reached.first.head === true };
+    return { left: decodeSeen(reached.first.bytes ?? EMPTY_BYTES), isStuck: reached.first.head === true };
   }
 
   #learn(requested: readonly PartitionSeen[], left: readonly PartitionSeen[]): void {
@@ -190,14 +190,4 @@ async function unsettledAt(
   if (vectors.length > 0 && !isStuck)
     await (waits ? replica.durability.reach(vectors, ALL, HOLDER_MS) : replica.durability.refresh(vectors, HOLDER_MS));
   return { left: renumbered(replica.notEverywhere(seen), base), isStuck };
-}
-
-function bytesOf(seen: readonly PartitionSeen[]): Uint8Array {
-  const out = new Writer();
-  writeSeen(out, seen);
-  return out.finish();
-}
-
-function seenIn(bytes: Uint8Array = EMPTY_BYTES): PartitionSeen[] {
-  return readSeen(new Reader(bytes));
 }

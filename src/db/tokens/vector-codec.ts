@@ -1,6 +1,6 @@
 import { VersionVector } from "../../../crdt/index.ts";
 import { InputError } from "../../kernel/assert.ts";
-import type { Reader, Writer } from "../../kernel/bytes.ts";
+import { Reader, Writer } from "../../kernel/bytes.ts";
 import { type ActorId, parseActorId } from "../../kernel/ids.ts";
 import { isPlaceholder, isSummary, type PartitionSeen, placeholderOf, randomOfActor } from "../../replica/api.ts";
 
@@ -50,6 +50,20 @@ export function writeSeen(
     if (hasSummary && isPlaceholder(actor)) writeRandom(out.text(""), actor);
     else out.text(actor);
   writeVectors(out, seen, vectors, actors);
+}
+
+export function encodeSeen(seen: readonly PartitionSeen[]): Uint8Array {
+  const out = new Writer();
+  writeSeen(out, seen);
+  return out.finish();
+}
+
+/** Throws InputError if the bytes are malformed. */
+export function decodeSeen(bytes: Uint8Array): PartitionSeen[] {
+  const input = new Reader(bytes);
+  const seen = readSeen(input);
+  input.end();
+  return seen;
 }
 
 /** Like `writeSeen`, but names each actor by its four random bytes (replica/types/abbreviated-actors.ts). */

@@ -4,6 +4,7 @@ import { parentPort } from "node:worker_threads";
 import { present } from "../../kernel/assert.ts";
 import { bytesOf, type OpenMode, PREPARED_MAX, type SqlValue } from "./engine.ts";
 import { CANTOPEN, TOOBIG } from "./errors.ts";
+import { foldText } from "./fold-text.ts";
 
 // A thread with one database file. `node:sqlite` blocks while it waits for the disk, and the event loop must not.
 
@@ -103,10 +104,14 @@ function toBoundValue(value: SqlValue): SQLInputValue {
   return typeof value === "number" && (value | 0) === value ? BigInt(value) : value;
 }
 
-function confine({ limits }: DatabaseSync, attachedMax: number, valueBytes: number): void {
+function confine(file: DatabaseSync, attachedMax: number, valueBytes: number): void {
+  const { limits } = file;
   valueBytesMax = valueBytes;
   limits.attach = attachedMax;
   limits.length = valueBytes;
+  file.function("fold", { deterministic: true, useBigIntArguments: true }, (value) =>
+    typeof value === "string" ? foldText(value) : value,
+  );
 }
 
 function read(statement: StatementSync, job: Extract<Job, { readonly do: "read" }>): unknown[][] | null {

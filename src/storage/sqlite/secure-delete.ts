@@ -26,6 +26,8 @@ export interface SecureDeleteOptions {
   readonly inTurn: (job: () => Promise<boolean>) => Promise<boolean>;
   /** A write or an fsync of the file has failed. The eraser has stopped then. */
   readonly onFailure: (error: unknown) => void;
+  /** Called after each pause in which nothing was written, if the whole file has been erased. */
+  readonly onIdle?: () => void;
   readonly everyMs?: number | undefined;
 }
 
@@ -73,7 +75,10 @@ export class SecureDelete {
 
   /** Returns false if the round must be repeated. */
   async #round(): Promise<boolean> {
-    if (!this.#isWritten && this.#pagesLeft === 0) return true;
+    if (!this.#isWritten && this.#pagesLeft === 0) {
+      this.#options.onIdle?.();
+      return true;
+    }
     // If the open fails, for example because no file descriptor is free, the next round retries.
     this.#file ??= await open(this.#options.path, "r+").catch(() => undefined);
     const file = this.#file;

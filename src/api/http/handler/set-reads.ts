@@ -50,6 +50,18 @@ export function beforeRoute(api: Api, call: HttpRequest, path: string): Promise<
   return read ? waitForSets(api, call, read) : null;
 }
 
+/** The same for the session of a query. Its buckets are known only from its body, and the sets of other buckets may be unreachable. */
+export async function beforeQuery(
+  api: Api,
+  call: HttpRequest,
+  terms: Context,
+  buckets: () => readonly string[],
+): Promise<void> {
+  if (!lookupsOf(call.caller)) return;
+  const restricted = buckets().filter((bucket) => call.caller.keyRanges("read", bucket) !== null);
+  await Promise.all(restricted.map((bucket) => waitForSets(api, call, { terms, bucket })));
+}
+
 /** Refreshes the rights of a read. True if they changed while it waited: its result may then include data that was written after its
  *  caller was removed from a set. */
 export function renewAfterRead(api: Api, call: HttpRequest): boolean {

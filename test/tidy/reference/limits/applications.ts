@@ -213,7 +213,7 @@ export const APPLICATIONS: readonly Section[] = [
   {
     heading: "SQL over records",
     rows: [
-      ["tables in a cluster", count(tables.TABLES_MAX)],
+      ["tables in a cluster", count(tables.TABLES_MAX), `${count(tables.FEW_TABLES_MAX)} below feature level 7`],
       ["columns of a table", count(tables.COLUMNS_MAX)],
       [
         "all defaults of a table's columns, as JSON",

@@ -74,7 +74,11 @@ export const OPERATION: readonly Section[] = [
         "409 `table-full`",
       ],
       ["dropped buckets whose keys are kept", `the last ${count(droppedKeys.DROPPED_KEYS_MAX)}`, "older keys expire"],
-      ["SQL tables", count(tables.TABLES_MAX), "409 `table-full`"],
+      [
+        "SQL tables",
+        `${count(tables.TABLES_MAX)}, and ${bytes(metadataSchemas.MANY_BYTES_MAX)} in total`,
+        "409 `table-full`",
+      ],
       [
         "tokens",
         `${count(metadataSchemas.MANY_MAX)}, and ${bytes(metadataSchemas.MANY_BYTES_MAX)} in total`,
