@@ -17,7 +17,7 @@ beforeAll(async () => {
   await expect.poll(declare).toBe(200);
   for (const name of NODES)
     await expect
-      .poll(async () => (await must(fetch(`${cluster.node(name).url}/v1/buckets/app`))).text())
+      .poll(() => must(fetch(`${cluster.node(name).url}/v1/buckets/app`)))
       .toContain("name/");
 });
 afterAll(() => cluster.stopAll());

@@ -14,6 +14,7 @@ export interface ResponseNames {
   "GET /cluster/conflicts": "conflicts.conflictPage";
   "GET /cluster/conflicts/policies": "config.policies";
   "GET /cluster/conflicts/summary": "conflicts.conflictSummary";
+  "GET /cluster/conflicts/summary/fields": "conflicts.fieldSummary";
   "GET /cluster/conflicts/{id}": "conflicts.oneConflict";
   "GET /cluster/conflicts/{id}/settled": "conflicts.settledConflict";
   "GET /cluster/consensus": "consensus.consensus";
@@ -58,6 +59,7 @@ export interface ResponseNames {
   "GET /v1/config/texts/{id}/history": "config.textHistory";
   "GET /v1/conflicts": "conflicts.conflictPage";
   "GET /v1/conflicts/summary": "conflicts.conflictSummary";
+  "GET /v1/conflicts/summary/fields": "conflicts.fieldSummary";
   "GET /v1/conflicts/{id}": "conflicts.oneConflict";
   "GET /v1/conflicts/{id}/settled": "conflicts.settledConflict";
   "GET /v1/dev/network": "cluster.network";
@@ -141,6 +143,7 @@ export interface ResponseNames {
   "POST /v1/tokens": "config.apiTokenMade";
   "POST /v1/tokens/{id}/renew": "config.apiTokenMade";
   "PUT /cluster/conflicts/policies": "config.policySet";
+  "PUT /cluster/declared-buckets-only": "placement.declaredBucketsOnly";
   "PUT /cluster/homes/{id}": "placement.homeSetOrTrial";
   "PUT /cluster/nodes/{id}/maintenance": "cluster.memberChange";
   "PUT /cluster/routing": "placement.routing";

@@ -105,7 +105,10 @@ const policy = z
       policy: z.enum(POLICY_NAMES),
       regions: z.unknown().optional(),
       settle: z.boolean().optional(),
-      fields: entries,
+      fields: entries.refine(
+        (fields = {}) => !Object.hasOwn(fields, "__proto__"),
+        "a field called __proto__ can't have a policy of its own",
+      ),
       w: level("w"),
       r: level("r"),
     }),
