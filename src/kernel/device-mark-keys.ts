@@ -24,6 +24,8 @@ export function markKey(devicePrefix: string, shardIndex: number): string {
 
 /** Unfinished file uploads are hidden in the same way (db/files/staging.ts). A device's hash is longer than "upload", so can't collide. */
 export const UPLOAD_KEYS: string = `${MARK_KEYS}upload/`;
+/** The records of deletion jobs (db/shard/deletions/job-record.ts). */
+export const DELETION_KEYS: string = `${MARK_KEYS}deletion/`;
 /** A record with this prefix says that its bucket has had files. */
 export const FILES_FLAG_KEYS: string = `${MARK_KEYS}files/`;
 

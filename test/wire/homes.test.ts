@@ -130,6 +130,8 @@ const SAID_IN_BODY = /^(?:key-page|ruled-count|export-page|deletion-.*|conflicts
 const OF_LEVELS = ["r", "w", "timeoutMs"];
 /** The recorded holder ignores this member of an export's probe, and sends a record that the asking node drops. */
 const PROBE_HINT = ',"isProbe":true';
+/** The recorded holder ignores these members too. It deletes under an id of its own, and its response has no parts of a job. */
+const JOB_HINTS = /,"job":\{[^}]*\}|,"withParts":true/;
 
 /** One request for counts names all shards that go to one holder. The choice of holders is not part of the protocol. */
 function meaningsOf(all: readonly Conversation[]): unknown[] {
@@ -148,7 +150,7 @@ function meaningOf({ opens, sent: [first, ...more] }: Conversation): unknown {
   if (opens !== "shard") return { opens, head, ...message, body: parsed(text), rest };
   const { version, mapVersion, head: inner, ...outer } = head as Record<string, unknown>;
   const question = withoutIds(outer.kind === "http" ? callMeaning(inner as CallHead) : inner);
-  const body = parsed(text?.replace(PROBE_HINT, ""));
+  const body = parsed(text?.replace(PROBE_HINT, "").replace(JOB_HINTS, ""));
   return { ...outer, versions: shapeOf([version, mapVersion]), question, ...message, body, rest };
 }
 

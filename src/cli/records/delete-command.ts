@@ -1,40 +1,44 @@
-import { setTimeout as sleep } from "node:timers/promises";
 import { Command } from "commander";
-import { type Context, contextOf, withExamples } from "../framework/context.ts";
+import { contextOf, withExamples } from "../framework/context.ts";
 import { refuseTogether } from "../framework/exclusive-options.ts";
 import { CliError, EXIT } from "../framework/exit.ts";
 import { keyPath, type NodeClient } from "../framework/http-client.ts";
-import { type Consent, requireConsent, YES } from "../output/consent.ts";
-import { formatCount } from "../output/format.ts";
+import { YES } from "../output/consent.ts";
 import { preview } from "../output/output.ts";
-import { printWriteResult, type WriteOptions, withWriteOptions, writeHeaders, writeQuery } from "./write-options.ts";
+import { deleteRange, type RangeDeleteOptions } from "./range-delete.ts";
+import { printWriteResult, withWriteOptions, writeHeaders, writeQuery } from "./write-options.ts";
 
-// `starling kv del`: deletes one record, or all records whose keys begin with a prefix.
-
-interface DeleteOptions extends WriteOptions, Consent {
-  readonly prefix?: string;
-  readonly all?: boolean;
-  readonly dryRun?: boolean;
-}
-
-const POLL_MS = 200;
+// `starling kv del`: deletes one record, or many (range-delete.ts).
 
 export function deleteCommand(): Command {
   const command = withWriteOptions(new Command("del"))
-    .description("delete a record, or all records whose keys begin with a prefix; succeeds even if there is none")
+    .description(
+      "delete a record, or all records whose keys have a prefix or a segment; succeeds even if there is none",
+    )
     .argument("<bucket>")
     .argument("[key]")
     .option("--prefix <text>", "all keys that begin with this text")
+    .option("--segment <position>", "all keys that have --name as this segment, counted from 1 between slashes")
+    .option("--name <text>", "the exact text of that segment")
     .option("--all", "the whole bucket")
     .option("--dry-run", "only print how many records would be deleted")
+    .option("--no-wait", "start the deletion of many records, and don't wait until all replicas have finished it")
     .option(...YES)
-    .action(async (bucket: string, key: string | undefined, options: DeleteOptions, self: Command) => {
+    .action(async (bucket: string, key: string | undefined, options: RangeDeleteOptions, self: Command) => {
       const context = contextOf(self);
-      const isMany = options.prefix !== undefined || options.all === true;
+      if ((options.segment === undefined) !== (options.name === undefined))
+        throw new CliError(EXIT.usage, "--segment and --name belong together, as in --segment 2 --name acme");
+      const isMany = options.prefix !== undefined || options.segment !== undefined || options.all === true;
       if ((key === undefined) !== isMany)
-        throw new CliError(EXIT.usage, "say what to delete: either a key, or --prefix, or --all for the whole bucket");
-      if (key === undefined) return deleteMany(context, bucket, options);
-      if (options.dryRun) throw new CliError(EXIT.usage, "--dry-run can only be used with --prefix or --all");
+        throw new CliError(
+          EXIT.usage,
+          "say what to delete: either a key, or --prefix, or --segment, or --all for the whole bucket",
+        );
+      if (key === undefined) return deleteRange(context, bucket, options);
+      if (options.dryRun || !options.wait) {
+        const option = options.dryRun ? "--dry-run" : "--no-wait";
+        throw new CliError(EXIT.usage, `${option} can only be used with --prefix, --segment or --all`);
+      }
       await refusePattern(context.client, bucket, key);
       const headers = writeHeaders(options);
       printWriteResult(
@@ -42,12 +46,13 @@ export function deleteCommand(): Command {
         await context.client.request("DELETE", keyPath("/v1/kv", bucket, key, writeQuery(options)), { headers }),
       );
     });
-  refuseTogether(command, ["w", "context"], ["prefix", "all"]);
+  refuseTogether(command, ["w", "context"], ["prefix", "segment", "all"]);
   return withExamples(
     command,
     ["with a reason, which is stored", "kv del demo greeting --reason 'no longer needed'"],
     ["how many records this would delete", "kv del cities --prefix FR/ --dry-run"],
     ["all of them, without a question", "kv del cities --prefix FR/ --yes"],
+    ["a tenant's records, such as ticket/acme/1 and tenant/acme", "kv del app --segment 2 --name acme --yes"],
   );
 }
 
@@ -70,33 +75,4 @@ async function refusePattern(client: NodeClient, bucket: string, key: string): P
     EXIT.usage,
     `there is no key ${preview(key)}, so nothing was deleted: for all keys with a prefix, use --prefix`,
   );
-}
-
-async function deleteMany({ out, client }: Context, bucket: string, options: DeleteOptions): Promise<void> {
-  const { prefix, all, dryRun, yes } = options;
-  const query = new URLSearchParams({ ...(prefix !== undefined && { prefix }), ...(all && { all: "true" }) });
-  const path = `/v1/kv/${encodeURIComponent(bucket)}?${query}` as const;
-  if (dryRun || !yes) {
-    const trial = await client.json("DELETE", `${path}&dryRun`);
-    const count = formatCount(trial.records);
-    if (dryRun) return out.result(trial, () => out.line(`${count} records would be deleted`));
-    if (trial.records > 0) await requireConsent(options, `this deletes ${count} records of bucket ${bucket}`);
-  }
-  let deletion = await client.json("DELETE", path, undefined, { headers: writeHeaders(options) });
-  const where = `/v1/operations/${deletion.id}` as const;
-  const print = (): void => out.line(`${formatCount(deletion.progress.done ?? 0)} records deleted`);
-  if (deletion.state === "running") out.note(`DELETE ${client.url}${where} cancels it`);
-  while (deletion.state === "running") {
-    await sleep(POLL_MS);
-    try {
-      deletion = await client.get(where);
-    } catch (error) {
-      if (!(error instanceof CliError)) throw error;
-      const unknown = "the deletion has started, but some records may be left: repeat the command";
-      out.partial(deletion, [...error.lines, unknown], print, error.exitCode);
-    }
-  }
-  const { state, problems } = deletion;
-  if (state === "done") out.result(deletion, print);
-  else out.partial(deletion, problems.length > 0 ? problems : [`the deletion was ${state}`], print);
 }

@@ -1,10 +1,15 @@
 import { expect, test } from "vitest";
-import { importLines, type Json, makeNode, type Node, slugOf, until } from "./harness.ts";
+import { importLines, type Json, makeNode, type Node, OWNERS, slugOf, until } from "./harness.ts";
 
 const KEYS = 450;
+const BAD_SEGMENTS = ["2", "0&name=a", "17&name=a", "x&name=a", "2&name=a/b", "2&name=a&all", "2&name=a&prefix=o"]
+  .map((rest) => `?segment=${rest}`)
+  .concat("?name=old");
 
 async function filled(): Promise<Node> {
   const node = makeNode();
+  // The other owner of the harness never responds, and a job would wait for it.
+  node.replica.owners.set(OWNERS.slice(0, 1));
   const named = (prefix: string): Json[] =>
     Array.from({ length: KEYS }, (_, i) => ({ bucket: "b", key: `${prefix}/${1_000 + i}`, value: i }));
   await importLines(node, [...named("old"), { bucket: "b", key: "other", value: 1 }]);
@@ -44,10 +49,11 @@ test("a prefix is deleted as it was when that began: what is written meanwhile s
 test("it can be cancelled, and what was deleted by then stays deleted", async () => {
   const node = await filled();
   let left = KEYS + 1;
-  node.replica.subscribe(({ kind }) => {
-    if (kind === "committed") left -= 1;
+  node.replica.subscribe((event) => {
+    if (event.kind === "committed" && event.key.key.startsWith("old/")) left -= 1;
   });
   const path = (await node.call("DELETE", "/v1/kv/b?all")).headers.get("location") ?? "";
+  node.advance(0);
   await until(() => left < KEYS);
   const conditional = await node.call("DELETE", path, { headers: { "if-match": '"1"' } });
   expect(await slugOf(conditional)).toBe("precondition-not-offered");
@@ -62,8 +68,27 @@ test("it can be cancelled, and what was deleted by then stays deleted", async ()
 
 test("a whole bucket goes only when that is said, and a key takes no prefix", async () => {
   const node = await filled();
-  for (const query of ["", "?prefix=", "?prefix=a&all", "?all=yes", "?limit=3"])
+  for (const query of ["", "?prefix=", "?prefix=a&all", "?all=yes", "?limit=3", ...BAD_SEGMENTS])
     expect([query, (await node.call("DELETE", `/v1/kv/b${query}`)).status]).toEqual([query, 400]);
   expect((await node.call("PUT", "/v1/kv/b", { body: "x" })).status).toBe(405);
   expect(await keysOf(node)).toHaveLength(KEYS + 1);
+});
+
+test.each([1, 2, 3])("a deletion by segment %i finds exactly the keys that have the name there", async (position) => {
+  const node = makeNode();
+  node.replica.owners.set(OWNERS.slice(0, 1));
+  const names = ["", "a", "a!", "a0", "b", "\u{10ffff}", "\u{10ffff}x"];
+  const longer = (keys: string[]): string[] => keys.flatMap((key) => names.map((name) => `${key}/${name}`));
+  const keys = [...names.slice(1), ...longer(names), ...longer(longer(names))];
+  await importLines(
+    node,
+    keys.map((key) => ({ bucket: "b", key, value: 1 })),
+  );
+  const kept = keys.filter((key) => key.split("/")[position - 1] !== "a");
+  const path = `/v1/kv/b?segment=${position}&name=a`;
+  const trial = await node.json("DELETE", `${path}&dryRun`);
+  expect(trial).toMatchObject({ segment: position, name: "a", records: keys.length - kept.length });
+  const { id } = await node.json("DELETE", path);
+  expect(await ended(node, `/v1/operations/${id}`)).toMatchObject({ state: "done" });
+  expect((await keysOf(node)).sort()).toEqual(kept.sort());
 });

@@ -1,4 +1,4 @@
-import type { Dot, Entry, Hlc, PartitionState, Row } from "../../../crdt/index.ts";
+import type { Dot, Entry, Hlc, PartitionState, Row, VersionVector } from "../../../crdt/index.ts";
 import {
   ActorIndex,
   admitEntry,
@@ -23,6 +23,7 @@ import { withTraces } from "../../../src/core/conflicts/field-provenance.ts";
 import { Policies } from "../../../src/core/conflicts/policy.ts";
 import { InternalError, present } from "../../../src/kernel/assert.ts";
 import { compareBytes, equalBytes, utf8 } from "../../../src/kernel/bytes.ts";
+import { isMarkKey } from "../../../src/kernel/device-mark-keys.ts";
 import { makeActorId, type NodeId, nodeOfActor, type Region } from "../../../src/kernel/ids.ts";
 import type {
   ClientWrite,
@@ -306,10 +307,11 @@ export class MemoryReplica implements ReplicaApi {
     return { row, keyHash, digest: undefined, partition, contextVector: vector, sessionVector: vector };
   }
 
-  async scan({ bucket, prefix, after, limit }: KeyRange): Promise<Page> {
+  async scan({ bucket, prefix, after, limit }: KeyRange, withMarks = false): Promise<Page> {
     await Promise.resolve();
     const rows = this.#sorted()
       .filter((row) => row.bucket === bucket && row.key.startsWith(prefix) && row.row.cells.size > 0)
+      .filter(({ key }) => withMarks || !isMarkKey(key))
       .filter(({ key }) => after === undefined || compareBytes(utf8(key), utf8(after)) > 0);
     return this.#pageOf(rows, limit);
   }
@@ -328,7 +330,8 @@ export class MemoryReplica implements ReplicaApi {
   async buckets(): Promise<{ bucket: string; rows: number }[]> {
     await Promise.resolve();
     const counts = new Map<string, number>();
-    for (const { bucket } of this.#sorted()) counts.set(bucket, (counts.get(bucket) ?? 0) + 1);
+    for (const { bucket, key } of this.#sorted())
+      if (!isMarkKey(key)) counts.set(bucket, (counts.get(bucket) ?? 0) + 1);
     return [...counts].map(([bucket, rows]) => ({ bucket, rows }));
   }
 
@@ -340,6 +343,8 @@ export class MemoryReplica implements ReplicaApi {
   connectivity(): "partial" {
     return "partial";
   }
+
+  readonly written = (): VersionVector[] => this.#partitions.map(({ vector }) => vector.copy());
 
   unsettledDeletes(): PartitionSeen[] {
     return [];

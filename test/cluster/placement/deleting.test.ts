@@ -1,6 +1,4 @@
 import { describe, expect, it } from "vitest";
-import { SILENT_MS_MAX } from "../../../src/db/ranges/range-delete.ts";
-import { REMEMBERED } from "../../../src/db/shard/deletions.ts";
 import type { SimCluster } from "../../sim/cluster.ts";
 import { settled } from "../../sim/homes.ts";
 import { type Ask, clientAt, numbered, OUTSIDE, puts, withHome } from "./records-kit.ts";
@@ -32,26 +30,14 @@ describe("a deletion in a home", () => {
       });
     }));
 
-  it("is forgotten after the latest ones", () =>
-    withHome(3, { shards: 1 }, async (c) => {
-      const ask = clientAt(c, OUTSIDE);
-      const operations: (string | null)[] = [];
-      for (let i = 0; i <= REMEMBERED; i++)
-        operations.push((await ask("DELETE /v1/kv/homed?prefix=MARKER")).headers.get("location"));
-      expect([(await ask(`GET ${operations[0]}`)).status, (await ask(`GET ${operations[1]}`)).status]).toEqual([
-        404, 200,
-      ]);
-    }));
-
-  it("fails with the shard's name if a holder is lost, and doesn't begin without one", () =>
+  it("waits for the only holder of a shard, and doesn't begin without one", () =>
     withHome(2, { regions: { eu: 1 }, shards: 2 }, async (c) => {
       const ask = clientAt(c, "eu1");
       const operation = await begun(c, ask);
       c.crash("eu2", "machine");
-      const problems = [expect.stringMatching(/^shard eu\.\d: eu2 doesn't answer/)];
-      expect((await ask(`GET ${operation}`)).json).toMatchObject({ state: "running", problems });
-      await c.kernel.sleep(SILENT_MS_MAX);
-      expect((await ask(`GET ${operation}`)).json).toMatchObject({ state: "failed", problems });
+      const problems = [expect.stringMatching(/^shard eu\.\d: /)];
+      expect((await ask(`GET ${operation}`)).json).toMatchObject({ state: "running", problems, waitsFor: ["eu2"] });
+      await c.kernel.sleep(5_000);
 
       await ask("POST /v1/batch", { items: puts("homed", numbered(10, "new")) });
       const kept = async (): Promise<unknown[]> => (await ask("GET /v1/kv/homed?partial")).json.items;
@@ -62,5 +48,10 @@ describe("a deletion in a home", () => {
       });
       await c.kernel.sleep(1_000);
       expect([before.length > 0, await kept()]).toEqual([true, before]);
+
+      c.start("eu2");
+      await c.kernel.sleep(20_000);
+      expect((await ask(`GET ${operation}`)).json.state).toBe("done");
+      expect(await left(ask)).toBe(before.length);
     }));
 });

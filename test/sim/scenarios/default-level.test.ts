@@ -54,9 +54,9 @@ it.each([false, true])("settling, undoing and deleting by prefix meet the bucket
     expect(await ask(c, "POST /v1/conflicts/resolve?bucket=b", take)).toMatchObject(unmet);
     expect(await ask(c, `POST /v1/conflicts/${first}/undo`, {})).toMatchObject(unmet);
     expect(await deleted("k1")).toMatchObject({
-      state: "failed",
+      state: "running",
       progress: { done: 1 },
-      problems: [expect.stringContaining("w=all is the default of bucket b")],
+      waitsFor: ["us1"],
     });
     c.heal();
     await c.kernel.sleep(20_000);

@@ -131,12 +131,14 @@ it.each([
   }),
 );
 
-it("a delete by prefix, and a delete with an earlier context, end the same way", () =>
+it("a delete by prefix covers the edit, and a delete with an earlier context is in conflict with it", () =>
   withSchema(async (c) => {
     await ops(c, "us", "k", TASK);
     const byPrefix = () => c.request("eu", { method: "DELETE", path: "/v1/kv/b?prefix=k" });
     await deleteBeside(c, () => ops(c, "us", "k", EDIT), byPrefix);
-    expect(await everywhere(c, "k")).toEqual(ABSENT);
+    expect(await read(c, "us", "/v1/conflicts")).toMatchObject({ conflicts: [] });
+    expect([await get(c, "eu", "k"), await get(c, "us", "k")]).toEqual([404, 404]);
+    await deletedTask(c);
     await (await conflictAt(c, "us")).choose("edit");
     const context = (await c.request("us", { method: "GET", path: "/v1/kv/b/k" })).headers.get("starling-context");
     await ops(c, "us", "k", [field("note", { op: "assign", value: "later" })]);

@@ -1,4 +1,4 @@
-import { check, type View, vectorView } from "../../../db/api.ts";
+import { check, DELETION_KEPT_MS, type View, vectorView } from "../../../db/api.ts";
 import { InputError, present } from "../../../kernel/assert.ts";
 import { ProblemError } from "../../../kernel/problem-error.ts";
 import type { PartitionStatus, RepairProgress, ReplicaStatus } from "../../../replica/api.ts";
@@ -32,7 +32,7 @@ export function repairStatus(api: Api, call: HttpRequest): Response {
   return jsonResponse(api, call, repairView(api, progress));
 }
 
-/** `GET /v1/operations/{id}`: a repair or a deletion at this node, or the drain of any member. */
+/** `GET /v1/operations/{id}`: a repair at this node, a deletion, or the drain of any member. */
 export async function getOperation(api: Api, call: HttpRequest, id: string): Promise<Response> {
   checkParameters(parseQuery(call.search), []);
   const { knowsCluster } = call.caller;
@@ -42,7 +42,10 @@ export async function getOperation(api: Api, call: HttpRequest, id: string): Pro
   if (deletion) return jsonResponse(api, call, deletionView(deletion));
   const progress = progressOf(api);
   if (!knowsCluster || progress?.id !== id)
-    throw new ProblemError("not-found", "no such operation at this node: it is forgotten when a new one starts");
+    throw new ProblemError(
+      "not-found",
+      `no such operation: a finished deletion is kept for ${DELETION_KEPT_MS / 86_400_000} days, and a repair is known only at its node, until the next repair or restart`,
+    );
   return jsonResponse(api, call, repairView(api, progress));
 }
 

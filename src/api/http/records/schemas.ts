@@ -99,7 +99,14 @@ export const keyPage = z
   .openapi("KeyPage");
 
 export const deletionTrial = z
-  .object({ bucket: z.string(), prefix: z.string(), dryRun: z.boolean(), records: count })
+  .object({
+    bucket: z.string(),
+    prefix: z.string(),
+    segment: count.optional(),
+    name: z.string().optional(),
+    dryRun: z.boolean(),
+    records: count,
+  })
   .openapi("DeletionTrial");
 
 export const record = z

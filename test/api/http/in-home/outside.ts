@@ -84,6 +84,7 @@ function heldShard({ config, env, bucketKeys }: HttpDeps, replica: ReplicaApi, i
     role: "holds",
     isServing: true,
     feeds: new Set(),
+    closers: [],
     get isWhole() {
       return replica.readiness.check().ready;
     },
@@ -101,7 +102,8 @@ function heldShard({ config, env, bucketKeys }: HttpDeps, replica: ReplicaApi, i
 /** As much of a placement as calls about data use. */
 function placementOf({ config, env, plane }: HttpDeps, all: readonly HeldShard[], links: object): Placement {
   const find = (number: number): HeldShard | undefined => all[number - HOME.first];
-  const shards = { all, find, writes: 0, waits: new Map(), notReady: () => [], onConflict: () => () => {} };
+  const onOpen = (listener: (held: HeldShard) => void): void => all.forEach(listener);
+  const shards = { all, find, onOpen, writes: 0, waits: new Map(), notReady: () => [], onConflict: () => () => {} };
   const order = { of: () => [config.node.id], failed: () => {}, answered: () => {}, isDegraded: () => false };
   const detours = { open: () => Promise.reject(new ChannelRefused("unreachable")) };
   const told = { isReady: true, bytes: 0, records: 0, conflicts: 0, reads: 0, writes: 0, digest: "" };

@@ -119,7 +119,11 @@ export const RECORDS: Rows = {
   "kv ttl": HARMLESS,
   "kv buckets": { removes: "nothing", does: { "a home is missing": withoutHome("kv buckets") } },
   "kv del": {
-    removes: { "--prefix": deleting("--prefix", "a/"), "--all": deleting("--all") },
+    removes: {
+      "--prefix": deleting("--prefix", "a/"),
+      "--segment": deleting("--segment", "1", "--name", "a"),
+      "--all": deleting("--all"),
+    },
     does: { "the node forgets the deletion": deletionThatIsLost },
   },
   "hold take": NAMED,
