@@ -4,9 +4,9 @@ import { BASE_LEVEL } from "../../../src/kernel/features.ts";
 import { parseNodeId } from "../../../src/kernel/ids.ts";
 import { Durability } from "../../../src/replica/peers/durability.ts";
 import { inCluster } from "../../cluster/control-plane/clusters.ts";
-import { type Ask, clientAt, keysIn, numbered, OUTSIDE, puts, withHome } from "../../cluster/placement/records-kit.ts";
+import { type Ask, clientAt, keysIn, numbered, OUTSIDE, puts, shardOf, withHome } from "../../cluster/placement/records-kit.ts";
 import type { SimCluster } from "../cluster.ts";
-import { founded, newestState, nodesIn, setHome, settled } from "../homes.ts";
+import { founded, heldAt, newestState, nodesIn, setHome, settled } from "../homes.ts";
 import { beginMove } from "../moves.ts";
 
 const ACME = "?segment=2&name=acme";
@@ -177,6 +177,7 @@ it("a node that becomes a holder during a job doesn't block the job, and its wri
     const resume = delayJobs();
     const job = await begin(ask, `homed${ACME}`);
     await setHome(c, "eu", { buckets: ["homed"], regions: { eu: "all", us: "all" }, shards: 1 });
+    await c.until(() => heldAt(c, OUTSIDE, shardOf(c, "any"))?.isFit === true, 120_000, "us1 serves the shard");
     expect((await ask("PUT /v1/kv/homed/ticket/acme/new", 1)).headers.get("starling-node")).toBe(OUTSIDE);
     expect((await ask(job)).json.state).toBe("running");
     resume();
