@@ -1,4 +1,5 @@
 import { expect, test } from "vitest";
+import { JOBS_MAX } from "../../../src/db/shard/deletions/deletions.ts";
 import { importLines, type Json, makeNode, type Node, OWNERS, slugOf, until } from "./harness.ts";
 
 const KEYS = 450;
@@ -91,4 +92,15 @@ test.each([1, 2, 3])("a deletion by segment %i finds exactly the keys that have 
   const { id } = await node.json("DELETE", path);
   expect(await ended(node, `/v1/operations/${id}`)).toMatchObject({ state: "done" });
   expect((await keysOf(node)).sort()).toEqual(kept.sort());
+});
+
+test("one job too many gets a status that clients retry, until a job has ended", async () => {
+  const node = makeNode(0, { shards: 0 });
+  const begin = (bucket: number): Promise<Response> => node.call("DELETE", `/v1/kv/b${bucket}?all`);
+  const first = (await begin(0)).headers.get("location") ?? "";
+  for (let i = 1; i < JOBS_MAX; i++) expect((await begin(i)).status).toBe(202);
+  const refused = await begin(0);
+  expect([refused.status, await slugOf(refused)]).toEqual([503, "too-many-operations"]);
+  await node.call("DELETE", first);
+  expect((await begin(0)).status).toBe(202);
 });

@@ -4,7 +4,16 @@ import { BASE_LEVEL } from "../../../src/kernel/features.ts";
 import { parseNodeId } from "../../../src/kernel/ids.ts";
 import { Durability } from "../../../src/replica/peers/durability.ts";
 import { inCluster } from "../../cluster/control-plane/clusters.ts";
-import { type Ask, clientAt, keysIn, numbered, OUTSIDE, puts, shardOf, withHome } from "../../cluster/placement/records-kit.ts";
+import {
+  type Ask,
+  clientAt,
+  keysIn,
+  numbered,
+  OUTSIDE,
+  puts,
+  shardOf,
+  withHome,
+} from "../../cluster/placement/records-kit.ts";
 import type { SimCluster } from "../cluster.ts";
 import { founded, heldAt, newestState, nodesIn, setHome, settled } from "../homes.ts";
 import { beginMove } from "../moves.ts";

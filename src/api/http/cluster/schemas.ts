@@ -317,12 +317,9 @@ export const operation = z
     prefix: z.string().optional(),
     segment: count.optional(),
     name: z.string().optional(),
-    waitsFor: z
-      .array(z.string())
-      .optional()
-      .openapi({
-        description: "The nodes that a deletion needs, and that are unreachable or have not confirmed it yet.",
-      }),
+    waitsFor: z.array(z.string()).optional().openapi({
+      description: "The nodes that a deletion needs, and that are unreachable or have not confirmed it yet.",
+    }),
     started: time.nullable(),
     finished: time.nullable(),
     progress: z.object({

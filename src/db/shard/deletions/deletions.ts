@@ -116,8 +116,7 @@ export class Deletions {
   async find(id: string, mayAccess: (scope: DeletionScope) => boolean, cancels = false): Promise<DeletionPart[]> {
     const { store } = this.#parts;
     const parts: DeletionPart[] = [];
-    for (const { key, job } of await this.#lookUp(id)) {
-      if (!mayAccess(job.scope)) continue;
+    for (const { key, job } of await this.#lookUp(id, mayAccess)) {
       const isJustCancelled = cancels && this.#statusOf(job).state === "running";
       const now = (isJustCancelled && jobIn((await store.end(key, "cancelled")).row)) || job;
       parts.push({ ...this.#statusOf(now), scope: job.scope, parts: job.parts, isJustCancelled });
@@ -125,14 +124,14 @@ export class Deletions {
     return parts;
   }
 
-  async #lookUp(id: string): Promise<{ key: RowKey; job: Job }[]> {
+  async #lookUp(id: string, mayAccess: (scope: DeletionScope) => boolean): Promise<{ key: RowKey; job: Job }[]> {
     const { replica, shard, store } = this.#parts;
     const records = recordsOfJob(id);
     if (!records) return [];
     const stored = async (): Promise<{ key: RowKey; job: Job }[]> =>
       (await Array.fromAsync(store.list(records))).flatMap(({ bucket, key, row }) => {
         const job = jobIn(row);
-        return job ? [{ key: { bucket, key }, job }] : [];
+        return job && mayAccess(job.scope) ? [{ key: { bucket, key }, job }] : [];
       });
     const here = await stored();
     if (here.length > 0) return here;
@@ -140,7 +139,9 @@ export class Deletions {
     const { partition } = await replica.read({ bucket: records.bucket, key: markKey(records.prefix, shard.index) });
     const missing = await replica.durability.join([partition], ALL_OWNERS, LOOKUP_MS);
     const fetched = await stored();
-    if (fetched.length > 0 || missing.length === 0) return fetched;
+    // A caller with rights on only some keys gets one response for a missing job and for the job of another caller.
+    if (fetched.length > 0 || missing.length === 0 || !mayAccess({ bucket: records.bucket, prefix: "" }))
+      return fetched;
     const detail = `${replica.node} has not received this job, and can't ask ${missing.join(", ")}: try again, or ask another node`;
     throw new Unavailable("catching-up", detail);
   }

@@ -57,7 +57,6 @@ export const EXCEPTIONS: readonly Exception[] = [
     needsSeveral: true,
     tests: {
       batch: ["an answer holds some MiB of values"],
-      deleting: ["a prefix is deleted as it was when that began"],
       export: ["pages are read as the client takes them"],
       session: ["requests at once lose nothing"],
     },
