@@ -112,7 +112,9 @@ export { vetSchema } from "./schemas/compile.ts";
 export { parseExact, textAt } from "./schemas/exact-values.ts";
 export { unsupportedKeywordIn } from "./schemas/unsupported.ts";
 export { schemasOf } from "./schemas/validator.ts";
-export type { Deletion, DeletionScope } from "./shard/deletions.ts";
+export type { Deletion } from "./shard/deletions/deletions.ts";
+export { KEPT_MS as DELETION_KEPT_MS } from "./shard/deletions/job-record.ts";
+export { type DeletionScope, SEGMENT_MAX } from "./shard/deletions/scope.ts";
 export { wroteOf } from "./shard/write-position.ts";
 export {
   integerOf,

@@ -13,7 +13,7 @@ import type { DatabaseDeps } from "./deps.ts";
 import { PageReads } from "./page-reads.ts";
 import { RequestMemory } from "./request-budget.ts";
 import { judgeOf } from "./rules/judge.ts";
-import { Deletions } from "./shard/deletions.ts";
+import { Deletions } from "./shard/deletions/deletions.ts";
 import { type LoadDocuments, makeDocumentLoader } from "./shard/document-loader.ts";
 import { Idempotency } from "./shard/idempotency.ts";
 import { StreamMemory } from "./stream-memory.ts";
@@ -95,7 +95,7 @@ function open(
     tokens,
     policies,
     idempotency,
-    deletions: new Deletions(deps),
+    deletions: new Deletions({ ...deps, shard }),
     recordViewOf: views.read,
     writtenViewOf: views.written,
     loadDocuments: makeDocumentLoader(deps),

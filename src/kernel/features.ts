@@ -43,6 +43,9 @@ export const FEATURES = {
   declaredBuckets: 7,
   /** A [listing](docs/build/http.md#list-keys) of a bucket in a home can be in reverse order. */
   reverseListings: 7,
+  /** A [deletion job](docs/build/writes.md#delete-many-records) can select keys by a segment, and covers what each replica had accepted
+   *  before it received the job. Below this level, a job covers only what its first node had. */
+  deletionJobs: 7,
 } as const;
 
 export type Feature = keyof typeof FEATURES;

@@ -366,6 +366,7 @@ function openProtocols(parts: Omit<HttpParts, "others">, closers: Closer[]): Pro
   const { access, ports } = shared;
   closers.push(async () => healthReports.stop());
   closers.push(async () => access.memberships.stop());
+  closers.push(async () => shared.db.router.everywhere.deletions.stop());
   return { app, gateways, healthReports, access, ports, others };
 }
 

@@ -1,4 +1,4 @@
-import type { Cell, Dot, Layout } from "../../crdt/index.ts";
+import type { Cell, Dot, Layout, VersionVector } from "../../crdt/index.ts";
 import type { ActorId, NodeId, Region } from "../kernel/ids.ts";
 import type {
   JournalFilter,
@@ -131,10 +131,12 @@ export interface ReplicaApi {
    *  @param withMarks here and below: true if the marks of devices count as records
    *  (kernel/device-mark-keys.ts) */
   scan(range: ScanRange, withMarks?: boolean): Promise<Page>;
-  buckets(): Promise<{ bucket: string; rows: number }[]>;
+  buckets(withMarks?: boolean): Promise<{ bucket: string; rows: number }[]>;
   /** Who deleted an absent key last, as far as this node remembers. */
   deletion(key: RowKey): Promise<Deletion | undefined>;
 
+  /** What this replica has now, as one vector for each partition. */
+  written(): VersionVector[];
   /** Resolves with [] as soon as this node has all that `seen` covers, or after `timeoutMs` with what is missing. */
   waitFor(seen: readonly PartitionSeen[], timeoutMs: number): Promise<PartitionSeen[]>;
   /** Notes that another node returned this record to a client of this node. Later local writes to it are ordered after

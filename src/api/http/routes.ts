@@ -136,8 +136,8 @@ function dataRoutes(api: Api): Route[] {
       response: { 200: "records.deletionTrial", 202: "cluster.operation" },
       responseHeaders: ["Location"],
       summary:
-        "Deletes the keys of a bucket, or those with a prefix, as this node has them now. Values that are written meanwhile stay",
-      query: ["prefix", "all", "dryRun"],
+        "Starts a job that deletes the keys of a bucket, or those with a prefix or a segment. What a node accepts after it has received the job stays",
+      query: ["prefix", "segment", "name", "all", "dryRun"],
       headers: ["Starling-Reason"],
       answers: { 200: "?dryRun: the number of records", 202: "the deletion has begun: see Location" },
       handle,
@@ -501,7 +501,7 @@ function replicaRoutes(api: Api): Route[] {
     {
       ...get(
         "/v1/operations/{id}",
-        "Returns the progress of a long operation: a repair or a deletion on this node, or any member's drain",
+        "Returns the progress of a long operation: a deletion, a repair on this node, or any member's drain",
         (call, id) => getOperation(api, call, id),
       ),
       id: "getOperation",

@@ -1,7 +1,8 @@
 import { homeOf } from "../../core/metadata/homes.ts";
 import type { Context } from "../context.ts";
 import type { Router } from "../router/router.ts";
-import type { Deletion, DeletionScope } from "../shard/deletions.ts";
+import type { Deletion } from "../shard/deletions/deletions.ts";
+import type { DeletionScope } from "../shard/deletions/scope.ts";
 import { type BucketCounts, countBucket, countRecords, RULED_COUNT, serveBucketCounts } from "./bucket-counts.ts";
 import { type BucketList, type BucketListRequest, listBuckets } from "./bucket-list.ts";
 import { EXPORT_PAGE, type Export, type ExportRequest, exportRecords } from "./export.ts";
@@ -73,7 +74,7 @@ export class Ranges {
     return this.#deletes.count(context, scope);
   }
 
-  /** The progress of a deletion that began at this node. Null if there is none that the caller may see. */
+  /** The progress of a deletion. Null if there is none that the caller may see. */
   deletion(context: Context, id: string): Promise<Deletion | null> {
     return this.#deletes.show(context, id);
   }

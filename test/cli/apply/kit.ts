@@ -53,6 +53,8 @@ export class Operator {
   ): Promise<Response> {
     const { cluster } = this;
     const { text, ...head } = await cluster.kernel.run(async () => {
+      // A command pauses in real time while it follows a deletion.
+      if (path.startsWith("/v1/operations/delete-")) await cluster.kernel.sleep(2_000);
       const response = await cluster.request("us1", {
         method,
         path,

@@ -50,9 +50,9 @@ export const BUCKETS_ERRORS: ErrorSubject = {
         },
         {
           type: "too-many-operations",
-          status: [400],
-          cause: "Too many range deletions are running at this node.",
-          remedy: "Wait until a deletion has finished.",
+          status: [503],
+          cause: "A shard has too many unfinished deletion jobs.",
+          remedy: "Retry later. If the jobs wait for a node, bring that node back or remove it.",
         },
         {
           type: "not-cancellable",

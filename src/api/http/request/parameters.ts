@@ -44,7 +44,12 @@ export const QUERY: Readonly<Record<string, z.ZodType>> = {
   evenAlive: flag.openapi({ description: "Also removes a member that is alive, as gossip sees it." }),
   field: z.string().openapi({ description: "The field of the document that has the text." }),
   file: z.string().openapi({ description: "The id of a file, as in `$file`." }),
-  name: z.string().openapi({ description: "The name of the file, which a download suggests." }),
+  name: z.string().openapi({
+    description: "The name of the file, which a download suggests. With `segment`: the exact text of that segment.",
+  }),
+  segment: z.int().min(1).openapi({
+    description: "Only keys that have `name` as this segment. Segments are separated by `/`, and counted from 1.",
+  }),
   contentType: z
     .string()
     .openapi({ description: "The `type` of the reference, if a record has one file several times." }),

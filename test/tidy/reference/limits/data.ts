@@ -35,6 +35,9 @@ import * as editNames from "../../../../src/db/records/edits/names.ts";
 import * as logWalk from "../../../../src/db/records/log-walk.ts";
 import * as requestBudget from "../../../../src/db/request-budget.ts";
 import * as requestLimits from "../../../../src/db/request-limits.ts";
+import * as deletions from "../../../../src/db/shard/deletions/deletions.ts";
+import * as jobRecord from "../../../../src/db/shard/deletions/job-record.ts";
+import * as deletionScope from "../../../../src/db/shard/deletions/scope.ts";
 import * as tokensFeeds from "../../../../src/db/tokens/feeds.ts";
 import * as tokensSessions from "../../../../src/db/tokens/sessions.ts";
 import * as tokensSigner from "../../../../src/db/tokens/signer.ts";
@@ -76,6 +79,10 @@ export const DATA: readonly Section[] = [
         "400 `bad-context`",
       ],
       ["deletes of counters remembered in one record", count(exactRemoval.TOMBSTONES_MAX)],
+      ["unfinished deletion jobs in a shard", count(deletions.JOBS_MAX), "503 `too-many-operations`"],
+      ["deletion jobs that work on a shard at a time", `${count(deletions.SWEEPS_MAX)}; the others wait`],
+      ["time for which a finished deletion job is reported", hours(jobRecord.KEPT_MS), "404 `not-found`"],
+      ["position of the segment in a deletion", count(deletionScope.SEGMENT_MAX), "400 `bad-parameter`"],
       ["size of an import with a digest", "one request body", "`limits.body_bytes`"],
     ],
   },
