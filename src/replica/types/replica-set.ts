@@ -3,6 +3,7 @@ import type { ControlState } from "../../core/metadata/state.ts";
 import { assert } from "../../kernel/assert.ts";
 import type { NodeId, Region } from "../../kernel/ids.ts";
 import type { Address } from "../../runtime/env/env.ts";
+import type { RowKey } from "../../storage/store.ts";
 import { BucketRules } from "./bucket-rules.ts";
 import { AwaitedHomes, AwaitedKeys } from "./metadata-gates.ts";
 import type { Write } from "./records.ts";
@@ -62,6 +63,8 @@ export class ReplicaSet {
   awaitsFormerOwner = false;
   /** Throws if a write belongs to another replica. Null while the cluster has no homes. */
   fence: ((request: Write) => void) | null = null;
+  /** True while this node knows of an unfinished deletion job whose scope has the key. */
+  isBeingDeleted: (key: RowKey) => boolean = () => false;
   /** May this node send the replica's records to that node? */
   maySendTo: (node: string) => boolean = () => true;
   /** Buckets whose rows a move is transferring to this replica, or deleting from it. Lists of buckets, conflicts and

@@ -212,3 +212,31 @@ it("at the base level a job covers only what its first node had, and a segment i
     },
     { nodes: nodesIn({ eu: 1, us: 1 }) },
   ));
+
+it("a policy doesn't write a record again while a job deletes it, and continues after a cancellation", () =>
+  withTenants(1, 3, async (c) => {
+    const eu = clientAt(c, "eu1");
+    await eu("PUT /v1/policies/app", { show: "max", settle: true });
+    await c.kernel.sleep(1_000);
+    c.cutRegion("ap");
+    for (const [value, node] of ["us1", "ap1"].entries())
+      for (const tenant of ["acme", "acme2"]) await clientAt(c, node)(`PUT /v1/kv/app/ticket/${tenant}/1`, value);
+    // The sweep of a large tenant takes longer than the policy waits.
+    const slow = c.names.map((node) => {
+      const replica = c.replica(node);
+      const scan = replica.scan.bind(replica);
+      const delayed: typeof scan = (range, withMarks) =>
+        c.kernel.sleep(range.withRemainders ? 30_000 : 0).then(() => scan(range, withMarks));
+      return vi.spyOn(replica, "scan").mockImplementation(delayed);
+    });
+    const [job, cancelled] = [await begin(eu), await begin(eu, "app?prefix=ticket/acme2/")];
+    c.heal();
+    await c.kernel.sleep(20_000);
+    expect((await eu("GET /v1/conflicts/summary")).json.open).toBe(2);
+    await eu(cancelled.replace("GET", "DELETE"));
+    for (const spy of slow) spy.mockRestore();
+    expect(await ended(c, "us1", job)).toMatchObject({ state: "done" });
+    await c.kernel.sleep(40_000);
+    await expectKeys(c, c.names, OTHERS);
+    expect((await eu("GET /v1/conflicts/summary")).json.open).toBe(0);
+  }));

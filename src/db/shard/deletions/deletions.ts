@@ -12,7 +12,7 @@ import { type Cutoff, cutoffOf, cutoffsIn } from "./cutoffs.ts";
 import { assign, type Definition, type Job, jobIn, recordsOfJob, withoutCutoff } from "./job-record.ts";
 import { ALL_OWNERS, JobRunner, type RunnerParts } from "./job-runner.ts";
 import { type JobDeps, JobStore } from "./job-store.ts";
-import { type DeletionScope, pagesOf } from "./scope.ts";
+import { type DeletionScope, isInScope, pagesOf } from "./scope.ts";
 
 /** The state of a job in one shard, or in all. */
 export interface DeletionStatus {
@@ -48,6 +48,8 @@ const LOOKUP_MS = 2_000;
 export class Deletions {
   readonly #parts: RunnerParts;
   readonly #runners = new Map<string, JobRunner>();
+  /** Of the same jobs. */
+  readonly #scopes = new Map<string, DeletionScope>();
   readonly #queuedSweeps: (() => void)[] = [];
   readonly #search: PeriodicTask;
   readonly #unsubscribe: () => void;
@@ -63,6 +65,7 @@ export class Deletions {
       if (this.#unsearched?.size === 0) this.#search.stop();
       return RETRY_MS;
     });
+    replica.owners.isBeingDeleted = (key) => this.#scopes.values().some((scope) => isInScope(scope, key));
     const { isFollower } = replica.owners;
     this.#unsubscribe = isFollower ? () => {} : replica.subscribe((event) => this.#onEvent(event), true);
     if (!isFollower && replica.written().some(({ size }) => size > 0)) this.#search.within(0);
@@ -176,8 +179,12 @@ export class Deletions {
       this.#runners.get(id)?.stop();
       return;
     }
-    const runner =
-      this.#runners.get(id) ?? new JobRunner(this.#parts, { bucket, key }, cutoff(), () => this.#runners.delete(id));
+    const onEnd = (): void => {
+      this.#runners.delete(id);
+      this.#scopes.delete(id);
+    };
+    const runner = this.#runners.get(id) ?? new JobRunner(this.#parts, { bucket, key }, cutoff(), onEnd);
+    this.#scopes.set(id, job.scope);
     this.#runners.set(id, runner);
     runner.wake();
   }

@@ -1,6 +1,7 @@
 import { z } from "zod";
 import { MAX_CHARACTER } from "../../../kernel/max-character.ts";
 import { type Page, type ReplicaApi, Unavailable } from "../../../replica/api.ts";
+import type { RowKey } from "../../../storage/store.ts";
 
 // The keys that a deletion concerns, and how a replica finds them.
 
@@ -21,6 +22,11 @@ export const scopeSchema = z.object({
   prefix: z.string(),
   segment: z.object({ position: z.int().min(1).max(SEGMENT_MAX), name: z.string() }).exactOptional(),
 });
+
+export function isInScope({ bucket, prefix, segment }: DeletionScope, record: RowKey): boolean {
+  if (record.bucket !== bucket || !record.key.startsWith(prefix)) return false;
+  return !segment || record.key.split(SEPARATOR, segment.position)[segment.position - 1] === segment.name;
+}
 
 /** Records that are deleted together. A larger page needs fewer commits; behind a smaller one other writes wait less. */
 const PAGE_ROWS = 200;
