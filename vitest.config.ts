@@ -55,8 +55,14 @@ function project(
 
 export default defineConfig({
   plugins: IS_BUILT ? [built(ROOT)] : [],
-  // Tests import the declarations of the examples.
-  resolve: { alias: { "starlingdb/app": join(ROOT, "src/client/app/index.ts") } },
+  // Tests import the examples.
+  resolve: {
+    alias: [
+      { find: "starlingdb/app", replacement: join(ROOT, "src/client/app/index.ts") },
+      { find: /^starlingdb\/client$/, replacement: join(ROOT, "src/client/index.ts") },
+      { find: /^starlingdb\/client\/(lock|query)$/, replacement: join(ROOT, "src/client/$1.ts") },
+    ],
+  },
   test: {
     server: { deps: { external: [IN_DIST] } },
     projects: [

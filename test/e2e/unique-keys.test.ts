@@ -16,9 +16,7 @@ beforeAll(async () => {
     (await fetch(`${cluster.node("eu").url}/v1/buckets/app`, json("PUT", { unique: ["name/"] }))).status;
   await expect.poll(declare).toBe(200);
   for (const name of NODES)
-    await expect
-      .poll(() => must(fetch(`${cluster.node(name).url}/v1/buckets/app`)))
-      .toContain("name/");
+    await expect.poll(() => must(fetch(`${cluster.node(name).url}/v1/buckets/app`))).toContain("name/");
 });
 afterAll(() => cluster.stopAll());
 

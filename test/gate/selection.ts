@@ -27,6 +27,7 @@ const BY_SUBJECT: Readonly<Record<string, readonly string[]>> = {
   "rules for all commands": ["commands/consent", "commands/partial-results"],
   "clients and devices": ["offline-sqlite", "offline-storage", "offline-tutorial"],
   "documents and SQL": ["documents", "editors", "queries"],
+  "a backend for tenants": ["unique-keys", "tenants"],
   gateways: ["redis-limits", "consul-limits"],
   "generated pages": ["client-page", "kinds-and-events/page"],
 };
