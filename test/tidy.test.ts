@@ -195,13 +195,13 @@ describe("what a reader relies on", () => {
 
   it("no source file is there that nothing leads to", () => {
     const entries = product.filter(({ path }) =>
-      /^(?:src\/main|src\/testing\/index|crdt\/index|gossip\/index|gossip\/drivers\/pool|src\/client\/(?:app\/|offline\/(?:\w+\/|test-kit\/)?)?(?:index|react|preload|sign-out)|src\/api\/console\/main)\.tsx?$/.test(
+      /^(?:src\/main|src\/testing\/index|crdt\/index|gossip\/index|gossip\/drivers\/pool|src\/client\/(?:app\/|offline\/(?:\w+\/|test-kit\/)?)?(?:index|react|preload|sign-out|lock)|src\/api\/console\/main)\.tsx?$/.test(
         path,
       ),
     );
     const alone = product.filter(({ path }) => path in LONELY);
     const tests = code.filter(({ path }) =>
-      /\.(?:test|child|reporter|setup)\.ts$|\.config\.ts$|^bench\/[^/]*\.ts$|^test\/mutants\/(?:run|finders)\.ts$|^test\/(?:sim|sim\/five-rules|sim\/folds|fuzz|gate|hunt|core\/raft|api\/s3|api\/redis|db\/schemas|e2e\/memory-campaign)\/main\.ts$|^examples\/\w+\/main\.tsx?$/.test(
+      /\.(?:test|child|reporter|setup)\.ts$|\.config\.ts$|^bench\/[^/]*\.ts$|^test\/mutants\/(?:run|finders)\.ts$|^test\/(?:sim|sim\/five-rules|sim\/folds|fuzz|gate|hunt|core\/raft|api\/s3|api\/redis|db\/schemas|db\/unique|e2e\/memory-campaign)\/main\.ts$|^examples\/\w+\/main\.tsx?$/.test(
         path,
       ),
     );

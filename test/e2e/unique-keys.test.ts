@@ -12,15 +12,15 @@ let cluster: RealCluster;
 beforeAll(async () => {
   cluster = await RealCluster.make(NODES);
   await cluster.startAll();
+});
+afterAll(() => cluster.stopAll());
+
+test("each race of three clients at three nodes has exactly one winner, whose value all nodes show", async () => {
   const declare = async () =>
     (await fetch(`${cluster.node("eu").url}/v1/buckets/app`, json("PUT", { unique: ["name/"] }))).status;
   await expect.poll(declare).toBe(200);
   for (const name of NODES)
     await expect.poll(() => must(fetch(`${cluster.node(name).url}/v1/buckets/app`))).toContain("name/");
-});
-afterAll(() => cluster.stopAll());
-
-test("each race of three clients at three nodes has exactly one winner, whose value all nodes show", async () => {
   const clients = NODES.map((name) => ({ name, app: connect({ nodes: [cluster.node(name).url] }).bucket("app") }));
   const race = async (key: string): Promise<void> => {
     const outcomes = await Promise.all(

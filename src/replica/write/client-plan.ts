@@ -2,8 +2,6 @@ import {
   type Alike,
   countingFor,
   type Dot,
-  type Entry,
-  type Lifetime,
   onlyRemoves,
   planRecord,
   type Row,
@@ -27,23 +25,13 @@ import { completed } from "./abridged-context.ts";
 import { MissingWrites } from "./causal-wait.ts";
 import { planExactly } from "./exact-plan.ts";
 import type { Author } from "./local-write.ts";
+import type { Plan } from "./plan.ts";
 import { besideDeletes, writableOf } from "./remainders.ts";
 import type { Transaction, WorkingRow } from "./transaction.ts";
 import { forUniqueKey } from "./unique-keys.ts";
 import { mustNotLeaveSeenCounts } from "./unnamed-counts.ts";
 
 // The planning step of a client's write (client-write.ts): which values its operations add, and which dots they remove.
-
-type Changes = Pick<Entry, "adds" | "removes">;
-
-export interface Plan extends Changes {
-  /** The changes that need a second entry, right after the first (`planRecord`). */
-  readonly apart?: Changes;
-  readonly lifetimes?: readonly Lifetime[];
-  readonly sureMs?: number | undefined;
-  /** Set for a unique key, whose values always name their incarnations. */
-  readonly incarnations?: readonly number[];
-}
 
 export interface PlannedWrite {
   readonly plan: Plan;

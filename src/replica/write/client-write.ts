@@ -21,10 +21,11 @@ import { checkSame } from "../idempotency/deduplication.ts";
 import type { Receipt } from "../idempotency/receipts.ts";
 import type { ClientWrite } from "../types/records.ts";
 import { checkBucketRule, checkDeclared } from "./bucket-rules.ts";
-import { type Plan, planWrite } from "./client-plan.ts";
+import { planWrite } from "./client-plan.ts";
 import { idOfWrite } from "./exact-plan.ts";
 import { judged } from "./judging.ts";
 import { type Author, applyInParts, mustBeWritable, nextSeq, stampInRecord } from "./local-write.ts";
+import type { Plan } from "./plan.ts";
 import { checkRecordLimits } from "./record-limits.ts";
 import type { Transaction, WorkingRow } from "./transaction.ts";
 

@@ -22,7 +22,7 @@ import { lastMoveMsOf } from "../../core/metadata/moves.ts";
 import { InputError } from "../../kernel/assert.ts";
 import { type ClientWrite, type ContestStep, hasSeen } from "../types/records.ts";
 import { NoUniqueRecord, Outbid, ReplacedRecord, uniqueKeyRefusal } from "../types/unique-refusals.ts";
-import type { Plan } from "./client-plan.ts";
+import type { Plan } from "./plan.ts";
 import type { Transaction } from "./transaction.ts";
 
 // The part of a client's write that concerns unique keys (crdt/awards.ts). The writes of all entry points pass through
