@@ -5,6 +5,7 @@ import type { Summary } from "../../src/db/ranges/import-tally.ts";
 import type { KeyPage, ScanRequest } from "../../src/db/ranges/scan.ts";
 import { fromUtf8, utf8 } from "../../src/kernel/bytes.ts";
 import { callerFrom } from "../../src/security/auth/principal.ts";
+import { OWNERS } from "../api/http/harness.ts";
 import { contextWith, SETUPS } from "./setups.ts";
 
 const KEYS = ["a", "dir/1", "dir/2", "dir/3", "other/1", "z"];
@@ -105,6 +106,8 @@ describe.each(SETUPS)("$name", ({ open }) => {
 
   test("a deletion removes its prefix, shows its progress, and can't be cancelled afterwards", async () => {
     const { db, node } = await filled();
+    // The other owner of the harness never responds, and a job would wait for it.
+    node.replica.owners.set(OWNERS.slice(0, 1));
     expect(await db.ranges.countToDelete(all, DIR)).toBe(3);
     const { id } = await db.ranges.delete(all, DIR);
     await expect
