@@ -112,7 +112,7 @@ export const EMPTY_TOMBSTONE: TombstoneContent = {
 };
 
 export function namesSomething({ ids, ranges, seal: intent, required, bid, award }: TombstoneContent): boolean {
-  return ids.length + ranges.length > 0 || (intent ?? required ?? bid ?? award) !== undefined;
+  return ids.length + ranges.length > 0 || intent !== undefined || (required ?? bid ?? award) !== undefined;
 }
 
 const LASTING = 1;

@@ -31,8 +31,8 @@ export const ofTheWatermarks: readonly Mutant[] = [
   ]),
   digests("watermark-of-other-owners", by(/other owners/), ["null)), this.ofOwners);", "null)), 0);"]),
   inFile("src/db/sql/materializer.ts")("bounded-sql-ignores-its-table", by(/what was just confirmed/), [
-    "this.isReady && this.#applied >= noted &&",
-    "this.isReady && noted >= 0 &&",
+    "this.#applied < noted || isMoving()",
+    "noted < 0 || isMoving()",
   ]),
 
   stability("stable-ignores-lag", { sim: ["cut", "full-disk"], seeds: [1] }, [

@@ -162,7 +162,7 @@ async function create<T>(writing: Writing<T>, ops: readonly Op[]): Promise<T> {
   const request = requestOf(write, ops, terms);
   const named = { ...context, idempotencyKey: context.idempotencyKey ?? toHex(local.env.secretBytes(16)) };
   const idempotencyKey = present(local.idempotency.keyOf(named, terms.author, request), "the request has a name");
-  local.replica.owners.mustServe(write.bucket);
+  local.replica.owners.mustServe(request.bucket);
   await mustBeReadable(local);
   const outcome = await local.idempotency.once(idempotencyKey, ACKS, async () => {
     const result = await createUnique(local, context, { ...request, idempotencyKey });
