@@ -21,13 +21,15 @@ export interface Mail {
 /** Resolves with false if the site's name is taken. After any error, call it again with the same arguments.
  *  @param tenant a new random id, without a slash */
 export async function signUp(db: Starling, tenant: string, site: string, ticketsMax: number): Promise<boolean> {
+  const name = db.bucket(app.buckets.names).at(`site/${site.toLowerCase()}`);
   try {
-    const name = db.bucket(app.buckets.names).at(`site/${site.toLowerCase()}`);
-    await name.set({ tenant }, { onlyIf: "absent", idempotencyKey: `name ${tenant}` });
+    await name.set({ tenant }, { onlyIf: "absent", idempotencyKey: `${tenant} ${site}` });
   } catch (error) {
     if (error instanceof StarlingError && error.slug === "key-taken") return false;
     throw error;
   }
+  // A repeated request gets its first outcome, even if the name has been freed since.
+  if ((await name.get({ level: "quorum" }))?.tenant !== tenant) return false;
   const record = db.bucket(app.buckets.support).at(`tenant/${tenant}`);
   await record.edit((it) => [it.site.set(site), it.ticketsMax.set(ticketsMax)], { durable: "quorum" });
   return true;

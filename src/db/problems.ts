@@ -49,6 +49,7 @@ const STATUS = new Map<string, number>([
   ["bucket-type", 409],
   ["bucket-dropping", 409],
   ["bucket-dropped", 409],
+  ["being-deleted", 409],
   ["gateway-bucket", 409],
   ["out-of-bounds", 409],
   ["no-bounds", 409],

@@ -15,6 +15,8 @@ let cluster: TestCluster;
 const at = (region: (typeof REGIONS)[number]) => connect({ nodes: [cluster.urls[region]], timeoutMs: 20_000 });
 const keysAt = async (region: (typeof REGIONS)[number]): Promise<string[]> =>
   (await Array.fromAsync(at(region).bucket("support").entries())).map(([key]) => key);
+const stateOf = async (path: string): Promise<string> =>
+  ((await (await at("us").send({ method: "GET", path })).json()) as { state: string }).state;
 const replyTo = (tenant: string, text: string) => ({ tenant, ticket: "1", author: "ada", text, to: "bob@example.com" });
 
 beforeAll(async () => {
@@ -90,12 +92,31 @@ test("a deleted tenant leaves no record, although a region that was cut off has 
   await cluster.partition("ap");
   const path = await backend.deleteTenant(at("eu"), "gone", "gone");
   await backend.reply(at("ap"), "ap", replyTo("gone", "too late"));
-  const state = async (): Promise<string> =>
-    ((await (await at("us").send({ method: "GET", path })).json()) as { state: string }).state;
-  await expect.poll(state).toBe("running");
+  await expect.poll(() => stateOf(path)).toBe("running");
   await cluster.heal();
-  await expect.poll(state).toBe("done");
+  await expect.poll(() => stateOf(path)).toBe("done");
   for (const region of REGIONS)
     expect((await keysAt(region)).filter((key) => key.includes("/gone"))).toEqual(["tenant/gone2", "ticket/gone2/1"]);
   expect(await backend.signUp(at("ap"), "next", "gone", 1)).toBe(true);
+  expect(await backend.signUp(at("us"), "gone", "gone", 5), "a late repetition").toBe(false);
+});
+
+test("a tenant that is deleted while all regions write to it leaves no record", async () => {
+  await tenantWithTicket("busy");
+  const writeUntilRefused = async (region: (typeof REGIONS)[number]): Promise<void> => {
+    const db = at(region);
+    for (let isRefused = false; !isRefused;)
+      isRefused = await backend.reply(db, region, replyTo("busy", "again")).then(
+        () => false,
+        () => true,
+      );
+  };
+  const writers = [...REGIONS, ...REGIONS].map(writeUntilRefused);
+  await expect
+    .poll(async () => (await keysAt("eu")).filter((key) => key.includes("/busy/")).length)
+    .toBeGreaterThan(20);
+  const path = await backend.deleteTenant(at("eu"), "busy", "busy");
+  await Promise.all(writers);
+  await expect.poll(() => stateOf(path)).toBe("done");
+  for (const region of REGIONS) expect((await keysAt(region)).filter((key) => key.includes("/busy"))).toEqual([]);
 });

@@ -11,6 +11,7 @@ const FINAL: ReadonlyMap<string, number> = new Map([
   ["bucket-dropping", 409],
   ["bucket-dropped", 409],
   ["bucket-undeclared", 409],
+  ["being-deleted", 409],
   ["document-too-large", 413],
   ["row-too-large", 413],
   ["write-too-large", 413],

@@ -106,6 +106,7 @@ export const ERROR_TYPES: readonly string[] = [
   "bad-upload",
   "bad-value",
   "bad-voters",
+  "being-deleted",
   "body-incomplete",
   "body-too-large",
   "bucket-closed",

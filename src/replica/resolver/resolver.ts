@@ -229,7 +229,7 @@ export class ConflictResolver {
       guard: (now, _alike, _ends, stored = now) => {
         if (!dots.every((dot) => now.cells.has(dotKey(dot)))) throw new InputError("settled", "somebody was faster");
         // The job would keep the winner's new dot, like any write that a node accepts after it has learned of the job.
-        if (this.#options.replica.owners.isBeingDeleted({ bucket, key }))
+        if (this.#options.replica.owners.deletionOf({ bucket, key }))
           throw new InputError("settled", "a deletion job covers this record");
         if (removesAbsentValue(stored) && !this.#hasCaughtUp())
           throw new InputError("settled", "a write that may end this conflict has not arrived");

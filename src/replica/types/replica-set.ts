@@ -63,8 +63,9 @@ export class ReplicaSet {
   awaitsFormerOwner = false;
   /** Throws if a write belongs to another replica. Null while the cluster has no homes. */
   fence: ((request: Write) => void) | null = null;
-  /** True while this node knows of an unfinished deletion job whose scope has the key. */
-  isBeingDeleted: (key: RowKey) => boolean = () => false;
+  /** Whether this node knows of an unfinished deletion job whose scope has the key. A job for a segment closes its keys to
+   *  new values, and a job for a prefix doesn't. */
+  deletionOf: (key: RowKey) => "closed" | "open" | null = () => null;
   /** May this node send the replica's records to that node? */
   maySendTo: (node: string) => boolean = () => true;
   /** Buckets whose rows a move is transferring to this replica, or deleting from it. Lists of buckets, conflicts and

@@ -5,6 +5,7 @@ import { isMarkKey, UPLOAD_KEYS } from "../../kernel/device-mark-keys.ts";
 import { isHoldType } from "../escrow/hold.ts";
 import { type BucketRule, type BucketRules, mustBeOpen } from "../types/bucket-rules.ts";
 import type { ClientWrite } from "../types/records.ts";
+import type { ReplicaSet } from "../types/replica-set.ts";
 
 // Enforces a bucket's settings and its quota on local writes.
 
@@ -40,6 +41,16 @@ export function checkDeclared(request: ClientWrite, rules: BucketRules): void {
   if (!rules.isUndeclared(bucket) || settles || endsHolds || isOfObjectStore) return;
   if (isMarkKey(key) && !key.startsWith(UPLOAD_KEYS)) return;
   if (ops.some(bringsValues)) rules.mustBeDeclared(bucket);
+}
+
+/** Throws `being-deleted` if the write adds values to a tenant that a job is deleting. The job would leave them behind. */
+export function checkNotBeingDeleted(request: ClientWrite, owners: Pick<ReplicaSet, "deletionOf">): void {
+  const { key, ops, settles, endsHolds } = request;
+  if (owners.deletionOf(request) === "closed" && !settles && !endsHolds && !isMarkKey(key) && ops.some(bringsValues))
+    throw new InputError(
+      "being-deleted",
+      "a job is deleting all keys with this segment, and they take no new values until it ends",
+    );
 }
 
 const bringsValues = (op: Op | BackOp): boolean => "back" in op || ("slot" in op && BRINGS_VALUES[op.slot.op]);

@@ -20,7 +20,7 @@ import { mustLeaveHolds } from "../escrow/hold.ts";
 import { checkSame } from "../idempotency/deduplication.ts";
 import type { Receipt } from "../idempotency/receipts.ts";
 import type { ClientWrite } from "../types/records.ts";
-import { checkBucketRule, checkDeclared } from "./bucket-rules.ts";
+import { checkBucketRule, checkDeclared, checkNotBeingDeleted } from "./bucket-rules.ts";
 import { planWrite } from "./client-plan.ts";
 import { idOfWrite } from "./exact-plan.ts";
 import { judged } from "./judging.ts";
@@ -93,6 +93,7 @@ function checkPreconditions(
   const rule = owners.rules.byBucket?.get(bucket);
   if (rule) checkBucketRule(request, rule, owners.rules.usedBytes(bucket));
   checkDeclared(request, owners.rules);
+  checkNotBeingDeleted(request, owners);
 }
 
 function checkPlan(working: WorkingRow, request: ClientWrite, plan: Plan): void {

@@ -91,7 +91,16 @@ export interface TransactionContext {
   readonly maxDriftMs: number;
   readonly owners: Pick<
     ReplicaSet,
-    "self" | "regions" | "mustTake" | "isFollower" | "requiredFields" | "rules" | "others" | "mayBeMore" | "past"
+    | "self"
+    | "regions"
+    | "mustTake"
+    | "isFollower"
+    | "requiredFields"
+    | "rules"
+    | "others"
+    | "mayBeMore"
+    | "past"
+    | "deletionOf"
   >;
   readonly expiryFilter: ExpiryFilter;
   readonly folds: Pick<FoldSchedule, "grew" | "hasEnded">;

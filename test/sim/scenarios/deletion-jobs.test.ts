@@ -96,7 +96,7 @@ it("another node takes over from a lost node, and the job is done once that node
     expect(await ended(c, "ap1", job)).toMatchObject({ state: "done", waitsFor: [] });
   }));
 
-it("a job covers what a region accepted during a network partition, but not what it accepts afterwards", () =>
+it("a job covers what a region accepted during a network partition, and closes the tenant's keys until it ends", () =>
   withTenants(3, 10, async (c) => {
     const [eu, us, ap] = [clientAt(c, "eu1"), clientAt(c, "us1"), clientAt(c, "ap1")];
     const assign = (field: string): object => ({ ops: [{ op: "update", field, ops: [{ op: "assign", value: 1 }] }] });
@@ -111,14 +111,28 @@ it("a job covers what a region accepted during a network partition, but not what
     await c.kernel.sleep(20_000);
     expect((await ap("POST /v1/ops/app/ticket/acme/7", assign("lastActivity"))).status).toBe(200);
     expect((await us(job)).json).toMatchObject({ state: "running", waitsFor: ["ap1"], progress: { done: 11 } });
-    await us("PUT /v1/kv/app/ticket/acme/us", "after the job");
+    expect((await us("PUT /v1/kv/app/ticket/acme/us", "during the job")).json.type).toBe("being-deleted");
 
+    c.heal();
+    expect(await ended(c, "ap1", job)).toMatchObject({ state: "done", problems: [] });
+    await ap("PUT /v1/kv/app/ticket/acme/ap?w=all", "after the job");
+    await expectKeys(c, c.names, [...OTHERS, "ticket/acme/ap"]);
+    expect((await eu("GET /v1/conflicts")).json.conflicts).toEqual([]);
+  }));
+
+it("a job for a prefix keeps what a node accepts after it has received the job", () =>
+  withTenants(3, 2, async (c) => {
+    const [us, ap] = [clientAt(c, "us1"), clientAt(c, "ap1")];
+    c.cutRegion("ap");
+    const job = await begin(clientAt(c, "eu1"), "app?prefix=ticket/acme/");
+    await c.kernel.sleep(10_000);
+    await ap("PUT /v1/kv/app/ticket/acme/late", "before the job");
+    await us("PUT /v1/kv/app/ticket/acme/us", "after the job");
     c.heal();
     while ((await ap(job)).status !== 200) await c.kernel.sleep(50);
     await ap("PUT /v1/kv/app/ticket/acme/ap?w=node", "after the job");
     expect(await ended(c, "eu1", job)).toMatchObject({ state: "done", problems: [] });
-    await expectKeys(c, c.names, [...OTHERS, "ticket/acme/us", "ticket/acme/ap"]);
-    expect((await eu("GET /v1/conflicts")).json.conflicts).toEqual([]);
+    await expectKeys(c, c.names, [...OTHERS, "tenant/acme", "ticket/acme/us", "ticket/acme/ap"]);
   }));
 
 it("jobs queue, any node cancels one, and their records keep no bucket listed", () =>
@@ -169,7 +183,7 @@ it("a job fails if its bucket moves first, and deletes nothing in the new home",
     await fill(c, ask, "homed", 10);
     await setHome(c, "us", { buckets: ["other"], regions: { us: "all" }, shards: 1 });
     delayJobs();
-    const job = await begin(ask, `homed${ACME}`);
+    const job = await begin(ask, "homed?prefix=ticket/acme/");
     await c.kernel.sleep(10_000);
     await ask("PUT /v1/kv/homed/ticket/acme/new", 1);
     await beginMove(c, OUTSIDE, "us", "homed");
@@ -182,16 +196,16 @@ it("a job fails if its bucket moves first, and deletes nothing in the new home",
 it("a node that becomes a holder during a job doesn't block the job, and its writes stay", () =>
   withHome(8, { regions: { eu: "all" }, shards: 1 }, async (c) => {
     const ask = clientAt(c, OUTSIDE);
-    await fill(c, ask, "homed", 10);
+    await fill(c, ask, "homed", 2);
     const resume = delayJobs();
-    const job = await begin(ask, `homed${ACME}`);
+    const job = await begin(ask, "homed?prefix=ticket/acme/");
     await setHome(c, "eu", { buckets: ["homed"], regions: { eu: "all", us: "all" }, shards: 1 });
     await c.until(() => heldAt(c, OUTSIDE, shardOf(c, "any"))?.isFit === true, 120_000, "us1 serves the shard");
     expect((await ask("PUT /v1/kv/homed/ticket/acme/new", 1)).headers.get("starling-node")).toBe(OUTSIDE);
     expect((await ask(job)).json.state).toBe("running");
     resume();
     expect(await ended(c, OUTSIDE, job)).toMatchObject({ state: "done" });
-    await expectKeys(c, c.names, [...OTHERS, "ticket/acme/new"], "homed");
+    await expectKeys(c, c.names, [...OTHERS, "tenant/acme", "ticket/acme/new"], "homed");
   }));
 
 it("at the base level a job covers only what its first node had, and a segment is refused", () =>

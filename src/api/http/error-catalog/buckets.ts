@@ -49,6 +49,12 @@ export const BUCKETS_ERRORS: ErrorSubject = {
           remedy: "Bring those members back, or remove them.",
         },
         {
+          type: "being-deleted",
+          status: [409],
+          cause: "A job is deleting all keys that have a segment of this key, such as a tenant's name.",
+          remedy: "Stop writing for that tenant. To keep it, cancel the job.",
+        },
+        {
           type: "too-many-operations",
           status: [503],
           cause: "A shard has too many unfinished deletion jobs.",

@@ -65,7 +65,7 @@ export class Deletions {
       if (this.#unsearched?.size === 0) this.#search.stop();
       return RETRY_MS;
     });
-    replica.owners.isBeingDeleted = (key) => this.#scopes.values().some((scope) => isInScope(scope, key));
+    replica.owners.deletionOf = (key) => (this.#scopes.size === 0 ? null : this.#deletionOf(key));
     const { isFollower } = replica.owners;
     this.#unsubscribe = isFollower ? () => {} : replica.subscribe((event) => this.#onEvent(event), true);
     if (!isFollower && replica.written().some(({ size }) => size > 0)) this.#search.within(0);
@@ -76,6 +76,12 @@ export class Deletions {
     this.#unsubscribe();
     this.#search.stop();
     for (const runner of this.#runners.values()) runner.stop();
+  }
+
+  #deletionOf(key: RowKey): "closed" | "open" | null {
+    const scopes = [...this.#scopes.values()].filter((scope) => isInScope(scope, key));
+    if (scopes.length === 0) return null;
+    return scopes.some(({ segment }) => segment) ? "closed" : "open";
   }
 
   /** Counts the records of the scope at this node. */
@@ -109,7 +115,8 @@ export class Deletions {
       origin: store.originOf(records.bucket),
     };
     const key = { bucket: records.bucket, key: markKey(records.prefix, shard.index) };
-    const ops = [assign.definition(definition), assign.cutoff(cutoffOf(replica.actor(), vectors))];
+    const ops = [assign.definition(definition)];
+    if (!request.scope.segment) ops.push(assign.cutoff(cutoffOf(replica.actor(), vectors)));
     return wroteOf(await store.write(key, ops, { ...request.by, life: null }));
   }
 

@@ -5,7 +5,7 @@ import { HoldsPlaces } from "../../../replica/escrow/hold.ts";
 import { PeriodicTask } from "../../../runtime/async/periodic-task.ts";
 import { sleep } from "../../../runtime/async/sleep.ts";
 import type { RowKey } from "../../../storage/store.ts";
-import { type Cutoff, coveredPart } from "./cutoffs.ts";
+import { type Cutoff, coveredPart, cutoffOf } from "./cutoffs.ts";
 import { assign, coverageOf, type Job, withoutCutoff } from "./job-record.ts";
 import type { JobDeps, JobStore } from "./job-store.ts";
 import { pagesOf } from "./scope.ts";
@@ -72,9 +72,18 @@ export class JobRunner {
     const whyVoid = store.whyVoid(job);
     if (whyVoid !== undefined) await store.end(this.#key, "failed", whyVoid);
     else if (withoutCutoff(job, owners).includes(replica.node))
-      await store.write(this.#key, [assign.cutoff(this.#cutoff)]);
+      await store.write(this.#key, [
+        assign.cutoff(job.scope.segment ? await this.#cutoffOfClosedKeys() : this.#cutoff),
+      ]);
     else if (this.#sweeperOf(job, owners) === replica.node && replica.readiness.check(true).ready)
       await this.#lead(job, owners);
+  }
+
+  /** This node has refused the job's keys since it learned of the job, but writes that it had planned before may commit later. */
+  async #cutoffOfClosedKeys(): Promise<Cutoff> {
+    const { replica, store } = this.#parts;
+    await store.write(this.#key, []);
+    return cutoffOf(replica.actor(), replica.written());
   }
 
   #sweeperOf({ firstNode }: Job, owners: readonly string[]): string | undefined {
