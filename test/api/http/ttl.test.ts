@@ -183,7 +183,7 @@ test("a ttl without a unit, too short or too long is refused, and nothing is wri
 
 test("what a bucket says is agreed on, with its version", async () => {
   const path = "/v1/buckets/sessions";
-  const others = { type: null, quota: null, history: null };
+  const others = { type: null, quota: null, history: null, unique: null };
   expect(await node.json("GET", path)).toEqual({ bucket: "sessions", version: 0, ttl: null, ...others });
   const { version } = await node.json("PUT", path, { ttl: "90m" });
   expect(await node.json("GET", path)).toEqual({ bucket: "sessions", version, ttl: "90m", ...others });
