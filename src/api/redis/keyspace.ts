@@ -19,6 +19,8 @@ export const PAGE_MAX = 1_000;
 export const KEYS_MAX = 100_000;
 const TYPES = ["string", "hash", "set", "list", "zset", "stream"];
 const POLL_MS = 20;
+/** How long FLUSHDB waits for all owners. After that, it waits only for those that can be reached. */
+const ALL_OWNERS_MS = 3_000;
 
 interface Page {
   readonly keys: readonly string[];
@@ -69,8 +71,12 @@ export class Keyspace implements DatabaseCommands {
     if (options.length > 1 || options.some((option) => !/^a?sync$/.test(keywordOf(option)))) syntaxError();
     const { ranges, router } = this.#db;
     let deletion = await ranges.delete(context, { bucket, prefix: "" });
+    const { clock, timers } = router.everywhere.env;
+    const untilMs = clock.monotonicMs() + ALL_OWNERS_MS;
     while (deletion.state === "running") {
-      await sleep(router.everywhere.env.timers, POLL_MS);
+      if (deletion.swept !== undefined && clock.monotonicMs() > untilMs)
+        return deletion.swept ? OK : fail("the deletion continues, but too few nodes have confirmed it yet");
+      await sleep(timers, POLL_MS);
       deletion =
         (await ranges.deletion(context, deletion.id)) ??
         fail("the deletion has begun, but you may not read its progress");

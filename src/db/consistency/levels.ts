@@ -4,6 +4,7 @@ import { ProblemError } from "../../kernel/problem-error.ts";
 import { type Level, levelName, levelOf } from "../../replica/api.ts";
 import type { Context } from "../context.ts";
 import type { LocalShard } from "../local-shard.ts";
+import { usualLevel } from "../shard/usual-level.ts";
 
 // Determines and validates the consistency level of a read (`r=`) or a write (`w=`).
 
@@ -36,11 +37,7 @@ export function writeLevel(
   return { level: countingLevel(local, "w", name, defaultNote(requested, bucket)), name, timeoutMs };
 }
 
-/** The level of requests that name none: that of the bucket's policy, else that of this node's settings. */
-export function usualLevel(local: LocalShard, parameter: "r" | "w", bucket: string): string {
-  const fromPolicy = local.plane.state?.policies.get(bucket)?.policy?.[parameter];
-  return fromPolicy ?? local.config.settings[parameter === "w" ? "consistency.write" : "consistency.read"];
-}
+export { usualLevel };
 
 /** True for a level of reads or writes that needs other nodes. */
 export function isCounting(name: string): boolean {

@@ -24,6 +24,7 @@ const part = z.object({
   ...outcome,
   startedMs: z.number(),
   waitsFor: texts,
+  swept: z.boolean().optional(),
   scope: scopeSchema,
   parts: z.int(),
   isJustCancelled: z.boolean(),
@@ -98,6 +99,7 @@ function progressOf({ replica }: LocalShard, id: string, parts: DeletionPart[], 
 export function sumOfParts(parts: readonly DeletionStatus[]): DeletionStatus {
   const has = (state: DeletionStatus["state"]): boolean => parts.some((part) => part.state === state);
   const state = present(STATES.find(has), "a deletion has a part");
+  const swept = parts.map((part) => (part.state === "running" ? part.swept : part.state === "done"));
   const startedMs = Math.min(...parts.map((part) => part.startedMs));
   return {
     state,
@@ -107,6 +109,7 @@ export function sumOfParts(parts: readonly DeletionStatus[]): DeletionStatus {
     deleted: parts.reduce((sum, { deleted }) => sum + deleted, 0),
     problems: [...new Set(parts.flatMap(({ problems }) => problems))],
     waitsFor: [...new Set(parts.flatMap(({ waitsFor }) => waitsFor))].sort(),
+    swept: swept.includes(undefined) ? undefined : swept.every(Boolean),
   };
 }
 

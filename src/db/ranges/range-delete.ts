@@ -142,7 +142,7 @@ export class RangeDeletes {
   #unreachable(shard: Shard, { message }: Refusal, cancels: boolean): DeletionStatus {
     const waitsFor = holdersOf(stateNow(this.#router), shard)?.holds ?? [];
     const status = this.#failed(cancels ? `not cancelled: ${message}` : message);
-    return inShard(shard, { ...status, state: "running", finishedMs: null, waitsFor });
+    return inShard(shard, { ...status, state: "running", finishedMs: null, waitsFor, swept: false });
   }
 
   /** Asks one holder after the other, until one responds. */

@@ -143,3 +143,10 @@ it("with a majority, SET NX says when it can't tell whether its value stays", ()
     },
     { "redis.set_nx": "majority" },
   ));
+
+it("FLUSHDB doesn't wait for a node that is down", () =>
+  atEu(async (client, _, c) => {
+    await client.send("SET k v");
+    c.crash("ap");
+    expect(await client.pipeline("FLUSHDB", "GET k")).toEqual(["+OK", null]);
+  }));

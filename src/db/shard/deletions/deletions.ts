@@ -23,6 +23,8 @@ export interface DeletionStatus {
   readonly problems: readonly string[];
   /** The nodes without which the job can't finish: they are unreachable, or have not confirmed the job yet. */
   readonly waitsFor: readonly string[];
+  /** For a running job, as in `Job`. */
+  readonly swept?: boolean | undefined;
 }
 
 export interface Deletion extends DeletionScope, DeletionStatus {
@@ -168,7 +170,7 @@ export class Deletions {
     const owners = store.owners();
     const former = store.writers().filter((node) => !owners.includes(node));
     const waitsFor = [...new Set([...withoutCutoff(job, owners), ...store.silentOwners(), ...former])];
-    return { ...counts, state: "running", finishedMs: null, problems, waitsFor };
+    return { ...counts, state: "running", finishedMs: null, problems, waitsFor, swept: job.swept };
   }
 
   #onEvent(event: ReplicaEvent): void {

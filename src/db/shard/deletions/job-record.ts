@@ -58,6 +58,8 @@ export interface Job extends Definition {
   /** Both by node. */
   readonly cutoffs: ReadonlyMap<string, Cutoff>;
   readonly deleted: ReadonlyMap<string, number>;
+  /** Set once a node has swept while it waited for an owner. True if those deletes have met the bucket's default write level. */
+  readonly swept: boolean | undefined;
   readonly end: End | undefined;
 }
 
@@ -65,6 +67,7 @@ export const assign = {
   definition: (definition: Definition): Op => assignment(["job"], definition),
   cutoff: (cutoff: Cutoff): Op => assignment(["cutoff", cutoff.actor], cutoff),
   deleted: (node: string, records: number): Op => assignment(["deleted", node], records),
+  swept: (node: string, isDurable: boolean): Op => assignment(["swept", node], isDurable),
   end: (node: string, end: End): Op => assignment(["end", node], end),
 };
 
@@ -87,6 +90,7 @@ export function jobIn({ cells }: Row): Job | null {
     // A node that has lost its disk may record a second cutoff. The older one counts.
     cutoffs: new Map(fields("cutoff", cutoffSchema).map(([, cutoff]) => [nodeOfActor(cutoff.actor), cutoff])),
     deleted: new Map(fields("deleted", z.int())),
+    swept: fields("swept", z.boolean())[0]?.[1],
     end: OUTCOMES.flatMap((outcome) => ends.filter(({ state }) => state === outcome))[0],
   };
 }

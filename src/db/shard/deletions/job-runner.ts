@@ -1,10 +1,19 @@
 import type { VersionVector } from "../../../../crdt/index.ts";
 import { InputError, present } from "../../../kernel/assert.ts";
-import { type ClientWrite, isTransient, type Level, type PartitionSeen, seenOf } from "../../../replica/api.ts";
+import {
+  type ClientWrite,
+  isTransient,
+  type Level,
+  levelName,
+  levelOf,
+  type PartitionSeen,
+  seenOf,
+} from "../../../replica/api.ts";
 import { HoldsPlaces } from "../../../replica/escrow/hold.ts";
 import { PeriodicTask } from "../../../runtime/async/periodic-task.ts";
 import { sleep } from "../../../runtime/async/sleep.ts";
 import type { RowKey } from "../../../storage/store.ts";
+import { usualLevel } from "../usual-level.ts";
 import { type Cutoff, coveredPart, cutoffOf } from "./cutoffs.ts";
 import { assign, coverageOf, type Job, withoutCutoff } from "./job-record.ts";
 import type { JobDeps, JobStore } from "./job-store.ts";
@@ -99,10 +108,20 @@ export class JobRunner {
       if (!(await this.#parts.inTurn(() => this.#sweep(job, owners)))) return;
       this.#swept = { basis, seen: replica.notEverywhere(seenOf(replica.written())) };
     }
-    if (!isLast || !(await replica.durability.reach(this.#swept.seen, ALL_OWNERS, CHECK_MS))) return;
+    const { seen } = this.#swept;
+    if (!isLast || !(await replica.durability.reach(seen, ALL_OWNERS, CHECK_MS))) return this.#noteSwept(job, seen);
     const now = await this.#stillRunning();
     if (now && store.whyVoid(now) === undefined && store.owners().join() === owners.join())
       await store.end(this.#key, "done");
+  }
+
+  /** For callers that can't wait until an unreachable owner returns. */
+  async #noteSwept(job: Job, seen: readonly PartitionSeen[]): Promise<void> {
+    const { replica, store } = this.#parts;
+    if (job.swept) return;
+    const level = levelOf(levelName(usualLevel(this.#parts, "w", this.#key.bucket)));
+    const isDurable = level === null || (await replica.durability.reach(seen, level, CHECK_MS));
+    if (isDurable !== job.swept) await store.write(this.#key, [assign.swept(replica.node, isDurable)]);
   }
 
   async #fetchFromAllOwners(): Promise<boolean> {
